@@ -46,10 +46,10 @@ func removeCommand() *cobra.Command {
 				if len(handover.Kept) > 0 {
 					fmt.Fprintf(w, "warning: %s could not hand over %s. It keeps holding as a plain VRRP router, except under fencing_policy quorum\n", r.Node, strings.Join(handover.Kept, ", "))
 				}
+				fmt.Fprintf(w, "before: %s\n%s is removed\nafter:  %s\n%[2]s still has the cluster key; invalidate it with `keepmesh cluster keys rotate`\n", survives(r.Before), r.Node, survives(r.After))
 				if !r.Recorded {
 					fmt.Fprintf(w, "warning: %s has not confirmed that it has recorded its removal. If it still runs, or before it is used again, run `keepmesh cluster leave --force` there\n", r.Node)
 				}
-				fmt.Fprintf(w, "before: %s\n%s is removed\nafter:  %s\n%[2]s still has the cluster key; invalidate it with `keepmesh cluster keys rotate`\n", survives(r.Before), r.Node, survives(r.After))
 			})
 		},
 	}
