@@ -64,7 +64,7 @@ func TestPushJudgesChecksByTheirRuns(t *testing.T) {
 	f, n1, _ := slow.start(t)
 	typo := edit(t, slow.text(), "/run/web", "/run/wbe")
 	for _, how := range []string{"--now", "--watch=1s"} {
-		if code, text := f.push(n1, typo, how); code != 1 || !strings.Contains(text, "script:chk fails") {
+		if code, text := f.push(n1, typo, how); code != 1 || !strings.Contains(text, "chk fails on n") || !strings.Contains(text, "(exit 1)") {
 			t.Fatalf("a typo with %s exits with %d:\n%s", how, code, text)
 		}
 	}

@@ -22,6 +22,8 @@ type Check struct {
 	// Runs is the result of all runs since the script was added or changed, whatever rise and fall make of
 	// them: TrackerUp, TrackerDown, or TrackerUnknown before the first. It is empty if they differ.
 	Runs string `json:"Runs,omitempty"`
+	// Result is that of the last run, such as "exit 1", if all runs have failed. Nodes before capability 13 report none.
+	Result string `json:"Result,omitempty"`
 
 	// GraceMS is how much longer the failure of a script or process is deferred; 0 if it is not. The
 	// check counts as passing meanwhile.

@@ -80,7 +80,7 @@ const (
 	// RemovalNotices adds the notice to a node that it was removed, and the reply that it still has its vote.
 	// A node records its cluster's name in data_dir, and the record of a removal may list addresses.
 	// It reports the rest of its startup delay, the services that it balances, and whether a virtual server
-	// is pending or dead. A forced failover ends that delay. A push gets reports of awaited checks, and of
+	// is pending or dead. A forced failover ends that delay. A push gets reports of awaited and failed checks, and of
 	// virtual servers that have gone down. A reader of events can ask for the gaps in a log.
 	RemovalNotices Version = 13
 

@@ -21,7 +21,7 @@ func termsByRuns(i *ipc.InstanceStatus) []ipc.Term {
 	for _, check := range i.Checks {
 		if check.Runs != "" {
 			terms = slices.DeleteFunc(terms, func(t ipc.Term) bool { return t.Tracker == check.Tracker })
-			terms = append(terms, ipc.Term{Tracker: check.Tracker, State: check.Runs, Reverse: check.Reverse})
+			terms = append(terms, ipc.Term{Tracker: check.Tracker, State: check.Runs, Reverse: check.Reverse, Cause: check.Result})
 		}
 	}
 	return terms

@@ -36,6 +36,7 @@ type ScriptDetails struct {
 	Output      string    // the last line of the last failed run; empty while the script is up
 	Since       time.Time // of the last transition; zero before the first result
 	Runs        Runs
+	Result      string // of the last run, such as "exit 1"
 }
 
 // Runs says which results a script has had since it was added or changed.
@@ -291,7 +292,7 @@ func (t *Tracker) Details() map[string]ScriptDetails {
 	defer t.mu.Unlock()
 	states := make(map[string]ScriptDetails, len(t.scripts))
 	for id, s := range t.scripts {
-		state := ScriptDetails{PrimaryOnly: s.cfg.PrimaryOnly, Since: s.since, Runs: s.runs}
+		state := ScriptDetails{PrimaryOnly: s.cfg.PrimaryOnly, Since: s.since, Runs: s.runs, Result: s.last}
 		if up, _ := s.machine.State(); !up {
 			state.Output = s.output
 		}

@@ -266,6 +266,9 @@ func (t *Service) addScriptDetails(instances []ipc.InstanceStatus) {
 			if isScript {
 				c.Runs = uniformResults[s.Runs]
 			}
+			if c.Runs == ipc.TrackerDown {
+				c.Result = s.Result
+			}
 			c.PrimaryOnly, c.Output = s.PrimaryOnly, s.Output
 			c.GraceMS = t.Grace.graceLeft(c.Tracker).Milliseconds()
 			if !s.Since.IsZero() {
