@@ -263,7 +263,7 @@ func (d *decoder) adviseSyncDaemon() {
 }
 
 // divergence is a behavior that differs from keepalived 2.2.7 and can affect a configuration.
-// docs/divergence.md and daemon/e2e/DESIGN.md list them all.
+// docs/divergence.md and lab/keepalived-faults.md list them all.
 type divergence struct {
 	keyword string
 	meets   func(c *Config, scripts fs.FS) (Pos, bool) // returns the first place that it affects

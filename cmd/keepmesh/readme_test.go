@@ -35,7 +35,7 @@ func documents(t *testing.T) []document {
 	var all []document
 	for _, pattern := range []string{
 		"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md",
-		"lab/*/README.md", "daemon/sim/README.md", "vrrp/lease/README.md",
+		"lab/*.md", "lab/*/README.md", "daemon/sim/README.md", "vrrp/lease/README.md",
 		"*/DESIGN.md", "*/*/DESIGN.md", "daemon/*/*/DESIGN.md", "cmd/*/internal/*/DESIGN.md",
 	} {
 		names, err := filepath.Glob(filepath.Join(repository, pattern))

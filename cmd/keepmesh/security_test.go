@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Each statement of docs/security.md and DESIGN.md ends with a comment that names its tests. The
-// introductions, and the advice after a compromise, state no behavior of their own.
+// Each statement of security.md and security-guarantees.md ends with a comment that names its tests.
+// The introductions, and the advice after a compromise, state no behavior of their own.
 func TestSecurityModelNamesItsTests(t *testing.T) {
 	defined := map[string]bool{}
 	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -29,7 +29,7 @@ func TestSecurityModelNamesItsTests(t *testing.T) {
 		return err
 	})
 	page, pageErr := os.ReadFile(filepath.Join(repository, "docs/security.md"))
-	details, detailsErr := os.ReadFile("DESIGN.md")
+	details, detailsErr := os.ReadFile(filepath.Join(repository, "docs/internals/security-guarantees.md"))
 	if err := errors.Join(err, pageErr, detailsErr); err != nil {
 		t.Fatal(err)
 	}
