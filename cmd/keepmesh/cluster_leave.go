@@ -32,6 +32,7 @@ func leaveCommand() *cobra.Command {
 			"cluster as a new node.\n" +
 			"\nThe last member keeps serving as a plain VRRP router, with the active version as its\n" +
 			"keepalived.conf. In a container and for a named witness, the command only prints the steps.\n" +
+			"\n" + voterWaitHelp +
 			"\nIt shows its plan and asks first. If a step fails, run it again.",
 		Example: "  keepmesh cluster leave",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -117,14 +117,14 @@ func (d *departure) removeSelf() error {
 	if at := slices.IndexFunc(d.status.Members, isSelf); at >= 0 {
 		self = d.status.Members[at].UUID // by its name, a dead predecessor would be removed
 	}
-	r, err := daemon(d.cmd).Remove(d.cmd.Context(), self, d.force)
+	r, err := removeNode(d.cmd, self, d.force)
 	if err != nil {
 		return err
 	}
 	if r.Handover != nil {
 		printHandedOver(d.out, r.Handover.Done)
 	}
-	fmt.Fprintf(d.out, "%s is removed; %s\n", r.Node, survives(r.After))
+	fmt.Fprintf(d.out, "%s is removed; %s\n", r.Node, survivesAfter(&r))
 	if r.Handover != nil && len(r.Handover.Kept) > 0 && !d.force {
 		return errors.New("this node could not hand over " + strings.Join(r.Handover.Kept, ", ") +
 			" and keeps running; run the same command again when a member holds it, or to stop anyway")

@@ -25,6 +25,7 @@ func removeCommand() *cobra.Command {
 			"its addresses and enters maintenance. It loses its vote, and from then on takes an address only if\n" +
 			"no member does. The command waits up to 15 s until it has recorded that. On that host,\n" +
 			"`keepmesh cluster leave` takes it out for good, and `keepmesh cluster reset` makes it a new member.\n" +
+			"\n" + voterWaitHelp +
 			"\nIf the node is down, keep it off or reset it, because it may still honor a lease that it granted.",
 		Example: "  keepmesh cluster remove lb3",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -32,7 +33,7 @@ func removeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r, err := daemon(cmd).Remove(cmd.Context(), args[0], force)
+			r, err := removeNode(cmd, args[0], force)
 			reply := struct {
 				client.Removed
 				Warning string `json:"warning,omitempty"`
@@ -46,7 +47,7 @@ func removeCommand() *cobra.Command {
 				if len(handover.Kept) > 0 {
 					fmt.Fprintf(w, "warning: %s could not hand over %s. It keeps holding as a plain VRRP router, except under fencing_policy quorum\n", r.Node, strings.Join(handover.Kept, ", "))
 				}
-				fmt.Fprintf(w, "before: %s\n%s is removed\nafter:  %s\n%[2]s still has the cluster key; invalidate it with `keepmesh cluster keys rotate`\n", survives(r.Before), r.Node, survives(r.After))
+				fmt.Fprintf(w, "before: %s\n%s is removed\nafter:  %s\n%[2]s still has the cluster key; invalidate it with `keepmesh cluster keys rotate`\n", survives(r.Before), r.Node, survivesAfter(&r))
 				if !r.Recorded {
 					fmt.Fprintf(w, "warning: %s has not confirmed that it has recorded its removal. If it still runs, or before it is used again, run `keepmesh cluster leave --force` there\n", r.Node)
 				}
@@ -57,6 +58,21 @@ func removeCommand() *cobra.Command {
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if an address loses its spare")
 	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
+}
+
+const voterWaitHelp = "Under fencing_policy quorum, a running node first waits up to 30 s until the set of lease voters can\n" +
+	"drop it. After that time the command refuses, unless you give --force. Take out one node at a time.\n"
+
+// removeNode removes a node, given by its name or UUID, and says on standard error if the daemon waits first.
+func removeNode(cmd *cobra.Command, node string, force bool) (client.Removed, error) {
+	c := daemon(cmd)
+	s, _ := c.StatusForDecision(cmd.Context()) // the removal reports a daemon that does not reply
+	named := slices.DeleteFunc(slices.Clone(s.AllMembers()), func(m status.Member) bool { return m.Name != node && m.UUID != node })
+	// Of several nodes with one name, the daemon removes a dead one.
+	if len(named) == 1 && s.DelaysRemoval(named[0].UUID) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "waiting up to %.0f s until the set of lease voters can drop %s\n", status.MaxRemovalWait.Seconds(), named[0].Name)
+	}
+	return c.Remove(cmd.Context(), node, force)
 }
 
 // confirmRemoval warns, or asks, before a removal that ends a service or takes its spare.
@@ -70,6 +86,14 @@ func confirmRemoval(cmd *cobra.Command, node string, isAccepted bool) (warning s
 	}
 	warning = s.RemovalWarning(node)
 	return warning, guard(cmd, warning, "Remove "+node+" anyway?", isAccepted)
+}
+
+// survivesAfter describes the failure tolerance that a removal leaves.
+func survivesAfter(r *client.Removed) string {
+	if r.After == 0 && r.Standby != "" {
+		return survives(0) + " until " + r.Standby + " votes, in about 8 s"
+	}
+	return survives(r.After)
 }
 
 func survives(losses int) string {

@@ -18,6 +18,8 @@ type Removed struct {
 	Before int `json:"before"`
 	After  int `json:"after"`
 	Voters int `json:"voters"` // the number of remaining voters
+	// Standby names a node that gets the free vote within seconds, which After does not count yet.
+	Standby string `json:"standby,omitempty"`
 	// Handover is nil if the node held nothing.
 	Handover *RemovalHandover `json:"handover,omitempty"`
 	// Recorded is set if the node has confirmed that it knows of its removal. A daemon before
@@ -32,7 +34,7 @@ type RemovalHandover struct {
 }
 
 // Remove permanently removes a node, given by name or UUID. Without force it is refused if the
-// cluster would lose quorum.
+// cluster would lose quorum. The daemon may first wait for up to [status.MaxRemovalWait].
 func (c *Client) Remove(ctx context.Context, node string, force bool) (Removed, error) {
 	return call[Removed](ctx, c, http.MethodPost, "/v1/cluster/remove", forced(url.Values{"node": {node}}, force), nil)
 }

@@ -76,6 +76,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		m.NameServers(voting.Servers)
 		in.Quorum = quorumOf(&voting, anyLeased(&in))
 		in.Quorum.Settling = m.Settling()
+		in.Quorum.VotersChanging = anyLeased(&in) && m.AreVotersChanging()
 		in.Quorum.Awaited = m.AwaitedVoter(anyLeased(&in))
 		if voting.State == consensus.StateForming {
 			in.Quorum.Expected = m.Config().BootstrapExpect

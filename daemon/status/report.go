@@ -78,6 +78,8 @@ type Quorum struct {
 	Settling string `json:"settling,omitempty"`
 	// Awaited says which second or third voter is still missing. Unlike Settling, it does not delay a push.
 	Awaited string `json:"awaited,omitempty"`
+	// VotersChanging is set while leases are in use, and their set of voters cannot drop a node at once.
+	VotersChanging bool `json:"voters_changing,omitempty"`
 
 	Failing string `json:"-"` // names of the voters whose disk is not writable
 }

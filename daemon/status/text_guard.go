@@ -50,12 +50,20 @@ func (s *Status) RemovalWarning(node string) string {
 	if len(lost) > 0 {
 		return fmt.Sprintf("%s would stop being served without %s", labels(lost), node)
 	}
+	standbys := s.rescuingStandbys(node)
+	needsEveryVote := func(i *Instance) bool {
+		return i.Service.State == Redundant && hasLeases && i.isLeased() && tolerance == 0
+	}
 	unspared := s.instancesWhere(func(i *Instance) bool {
 		spares := backups(i) - phrase.Bit(i.Owner == node)
-		return i.Service.State == Redundant && (spares < 1 && len(i.FitBackups) > 0 || hasLeases && i.isLeased() && tolerance == 0)
+		losesLastBackup := i.Service.State == Redundant && spares < 1 && len(i.FitBackups) > 0
+		return losesLastBackup || (needsEveryVote(i) && len(standbys) == 0)
 	})
 	if len(unspared) > 0 {
 		return fmt.Sprintf("%s would have no spare without %s, so one failure would stop the service", labels(unspared), node)
+	}
+	if exposed := s.instancesWhere(needsEveryVote); len(exposed) > 0 {
+		return fmt.Sprintf("%s will vote about 8 s after %s is removed; until then, one failure would stop %s", phrase.Listed(standbys), node, labels(exposed))
 	}
 	return ""
 }

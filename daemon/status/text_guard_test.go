@@ -27,6 +27,11 @@ func TestWarningsBeforeAStopOrARemoval(t *testing.T) {
 	twoInMaintenance.Maintenance = []Maintenance{{Node: "w"}}
 	plain.Instances[0].Fencing.Policy = "availability"
 	five := leased([]string{"lb2", "lb3"}, "lb1", "lb2", "lb3", "w", "x")
+	joinedBy := func(role, state string) *Status {
+		s := leased([]string{"lb2", "lb3"}, "lb1", "lb2", "lb3")
+		s.Members = []Member{{Name: "lb2", Role: "voter", Status: MemberAlive}, {Name: "lb4", Role: role, Status: state}}
+		return s
+	}
 	for name, c := range map[string]struct{ got, want string }{
 		"stop a backup":                 {witnessed().StopWarning("lb2"), ""},
 		"stop it with a dead witness":   {deadWitness.StopWarning("lb2"), lost + " if lb2 stops. Cause: w is down"},
@@ -41,6 +46,10 @@ func TestWarningsBeforeAStopOrARemoval(t *testing.T) {
 		"remove an unknown node":        {plain.RemovalWarning("lb9"), ""},
 		"remove a holder with no heir":  {leased(nil, "lb1", "w", "x").RemovalWarning("lb1"), lost},
 		"remove one of several backups": {five.RemovalWarning("lb2"), ""},
+		"remove beside a standby":       {joinedBy("voter", MemberAlive).RemovalWarning("lb1"), "lb4 will vote about 8 s after lb1 is removed"},
+		"remove beside a dead standby":  {joinedBy("voter", MemberSuspect).RemovalWarning("lb1"), unspared},
+		"remove beside an observer":     {joinedBy("observer", MemberAlive).RemovalWarning("lb1"), unspared},
+		"remove the standby":            {joinedBy("voter", MemberAlive).RemovalWarning("lb4"), ""},
 		"remove their holder":           {five.RemovalWarning("lb1"), ""},
 	} {
 		if !strings.HasPrefix(c.got, c.want) || (c.got == "") != (c.want == "") {
@@ -67,5 +76,22 @@ func TestWarningBeforeADrain(t *testing.T) {
 		if got := l.DrainWarning(c.real, c.virtual); strings.HasPrefix(got, "web would stop being served") != c.warns || !c.warns && got != "" {
 			t.Errorf("%s in %q: %q", c.real, c.virtual, got)
 		}
+	}
+}
+
+func TestOnlyARunningVoterDelaysItsRemoval(t *testing.T) {
+	s := Status{Quorum: Quorum{Voters: 3, Alive: 2, VotersChanging: true}, Members: []Member{
+		{UUID: "running", Role: "voter", Status: MemberAlive},
+		{UUID: "dead", Role: "voter", Status: MemberSuspect},
+		{UUID: "observer", Role: "observer", Status: MemberAlive},
+	}}
+	for _, m := range s.Members {
+		if got := s.DelaysRemoval(m.UUID); got != (m.UUID == "running") {
+			t.Errorf("%s: got %t", m.UUID, got)
+		}
+	}
+	s.Quorum.Alive = 1
+	if s.DelaysRemoval("running") {
+		t.Error("a removal without a majority waits before it fails")
 	}
 }

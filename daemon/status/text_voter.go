@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -17,19 +18,56 @@ func (s *Status) Tolerance(removed string) (before, after int, ok bool) {
 	if len(s.Voters) == 0 {
 		return 0, 0, false
 	}
+	voters, usable := s.votersWithout(removed)
+	return s.Quorum.FailureTolerance, usable - voters/2 - 1, true
+}
+
+// votersWithout counts the lease voters that remain after a removal, and those of them that the holders can use.
+func (s *Status) votersWithout(removed string) (voters, usable int) {
 	needsLease := func(node string) bool {
 		return node != removed && slices.ContainsFunc(s.Instances, func(i Instance) bool {
 			return i.Owner == node || i.Failover != nil && i.Failover.Successor == node
 		})
 	}
-	voters, usable := 0, 0
 	for _, v := range s.Voters {
 		if v.Node != removed {
 			voters++
 			usable += phrase.Bit(v.Running && !slices.ContainsFunc(v.UnreachableFrom, needsLease))
 		}
 	}
-	return s.Quorum.FailureTolerance, usable - voters/2 - 1, true
+	return voters, usable
+}
+
+// rescuingStandbys returns the running members that grant no leases yet, if the leases survive a failure once
+// those vote in place of a removed node.
+func (s *Status) rescuingStandbys(removed string) (names []string) {
+	for _, m := range s.Members {
+		votes := slices.ContainsFunc(s.Voters, func(v Voter) bool { return v.Node == m.Name })
+		if m.mayVote() && !votes && m.Name != removed {
+			names = append(names, m.Name)
+		}
+	}
+	voters, usable := s.votersWithout(removed)
+	for added := 1; added <= len(names); added++ {
+		isOdd := (voters+added)%2 == 1 // the cluster promotes no node to reach an even number
+		if isOdd && usable+added > (voters+added)/2+1 {
+			return names
+		}
+	}
+	return nil
+}
+
+// mayVote reports whether a member runs, and is a voter or can become one.
+func (m *Member) mayVote() bool { return m.Status == MemberAlive && m.Role != string(config.Observer) }
+
+// MaxRemovalWait is how long the removal of a node waits for the set of lease voters.
+const MaxRemovalWait = 30 * time.Second
+
+// DelaysRemoval reports whether the removal of a member has to wait for the set of lease voters. A standby
+// waits too, because the set may be about to gain it. Without a majority, the removal fails anyway.
+func (s *Status) DelaysRemoval(uuid string) bool {
+	mayVote := slices.ContainsFunc(s.Members, func(m Member) bool { return m.UUID == uuid && m.mayVote() })
+	return s.Quorum.VotersChanging && s.Quorum.Alive > s.Quorum.Voters/2 && mayVote
 }
 
 // Pending lists what keeps the cluster from being ready for the next step of a rolling upgrade:

@@ -50,18 +50,25 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 	if err != nil {
 		return client.Removed{}, err
 	}
+	cluster := host.StatusForDecision(ctx, m.proc)
+	if cluster.DelaysRemoval(n.UUID) {
+		if err := m.awaitSteadyVoters(ctx, n.Name, force); err != nil {
+			return client.Removed{}, err
+		}
+		cluster = host.StatusForDecision(ctx, m.proc)
+	}
 	s := m.raft.Status()
 	votes := slices.ContainsFunc(s.Servers, func(x consensus.Server) bool { return x.UUID == n.UUID && x.Voter })
 	out := client.Removed{Node: n.Name, UUID: n.UUID, Voters: s.Voters}
 	if votes {
 		out.Voters--
+		out.Standby = m.standby(&cluster, &s)
 	}
 	if peer, _ := m.Peer(); peer.UUID == n.UUID && m.PeerIsDown(ctx) {
 		return out, m.removeLostPeer(ctx, n.Name, force)
 	}
 	out.Before, out.After = m.failureTolerance(ctx, n.UUID)
 	isRaftComplete := out.After >= 0 && out.Before == s.Voters-s.Needed
-	cluster := host.StatusForDecision(ctx, m.proc)
 	leasesBefore, leasesAfter, leased := cluster.Tolerance(n.Name)
 	if leased {
 		out.Before, out.After = min(out.Before, leasesBefore), min(out.After, leasesAfter)
@@ -117,6 +124,20 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 		<-m.ctx.Done() // the caller may stop this node next; awaitLossOfVote limits the wait
 	}
 	return out, nil
+}
+
+// standby returns the name of a running node that will be promoted when a voter is removed, or "".
+func (m *Member) standby(cluster *status.Status, raft *consensus.Status) string {
+	if raft.Voters%2 == 0 {
+		return "" // an odd number remains, so one more voter adds no tolerance
+	}
+	nodes := m.raft.State().Nodes
+	for _, s := range raft.Servers {
+		if !s.Voter && !s.Failing && nodes[s.UUID].Role != consensus.Observer && isRunning(cluster, s.UUID) {
+			return nodes[s.UUID].Name
+		}
+	}
+	return ""
 }
 
 // isRunning reports whether a member has replied to the query for the cluster's status.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -35,6 +36,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 		if q.Refused(w) {
 			return
 		}
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // the waits of a removal can outlast the listener's timeout
 		out, err := m.remove(r.Context(), node, force, m.invitations.forgetGuest)
 		host.Respond(w, out, host.StoreStatusCode(err), err)
 	}))
