@@ -77,7 +77,7 @@ const (
 	// A holder also declares a lost link and standalone mode, a waiver has details, and a plan has redacted changes.
 	NamedFailures Version = 12
 
-	// RemovalNotices adds the notice to a node that it was removed, and the reply that it still has its vote.
+	// RemovalNotices (commit 3b1d0f29) adds the notice to a node that it was removed, and the reply that it still has its vote.
 	// A node records its cluster's name in data_dir, and the record of a removal may list addresses.
 	// It reports the rest of its startup delay, the services that it balances, and whether a virtual server
 	// is pending or dead. A forced failover ends that delay. A push gets reports of awaited and failed checks, and of
