@@ -124,6 +124,7 @@ func (z *zones) fencesPartition() {
 func TestSeedListAndFencedCloud(t *testing.T) {
 	z := newZones(t)
 	seeds := z.open("cluster.md")
+	seeds.only(seedListSection)
 	z.write("lb1", meshConf, seeds.block("mesh"))
 	seeds.follow(seedListSection)
 
