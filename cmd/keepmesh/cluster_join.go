@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/aside"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
@@ -195,10 +197,31 @@ func awaitJoin(cmd *cobra.Command, c *client.Client) error {
 	if !came {
 		return errors.New("this node has joined but has no leader yet; `keepmesh status` shows what it is waiting for")
 	}
+	if note := formerFileNote(cmd.Context(), c, &s); note != "" {
+		fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", note)
+	}
 	if missing := s.MissingVotes(); len(missing) > 0 {
 		fmt.Fprintf(cmd.OutOrStdout(), "\nFailover is not at full speed yet: %s.\nTo wait for that, run `keepmesh status --wait 1m`.\n", strings.Join(missing, "; "))
 	}
 	return nil
+}
+
+// formerFileNote names the file that `cluster leave` has set aside, if a new member runs nothing without it.
+func formerFileNote(ctx context.Context, c *client.Client, s *status.Status) string {
+	isWitness := slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == s.Node && m.Role == status.RoleWitness })
+	if isWitness || s.Config.Version > 0 {
+		return ""
+	}
+	files, err := c.Files(ctx)
+	if err != nil || hasText(config.File(files.OwnFile)) {
+		return ""
+	}
+	former := aside.Latest(files.OwnFile)
+	if former == "" {
+		return ""
+	}
+	return fmt.Sprintf("This host runs nothing, because the cluster has no pushed version and %s is missing or empty.\n"+
+		"If its previous file suits this cluster, run `cp -p %s %[1]s && keepmesh reload`.", files.OwnFile, former)
 }
 
 // joinAsWitness sets up and starts an instance of keepmesh-witness@.service.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +18,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/aside"
 )
 
 func leaveCommand() *cobra.Command {
@@ -29,11 +27,14 @@ func leaveCommand() *cobra.Command {
 		Long: "Hands over this node's addresses, removes it from the cluster and stops the daemon. mesh.conf, the\n" +
 			"key and the cluster's state are renamed to NAME.former, and so is a keepalived.conf that has any of\n" +
 			"the cluster's addresses. The host then runs none of them, also after a reboot, and can join any\n" +
-			"cluster as a new node.\n" +
+			"cluster as a new node. If you give it the mesh.conf of a cluster with the same name instead of\n" +
+			"an invitation, it starts as a removed node until you run `keepmesh cluster reset`.\n" +
 			"\nThe last member keeps serving as a plain VRRP router, with the active version as its\n" +
-			"keepalived.conf. In a container and for a named witness, the command only prints the steps.\n" +
+			"keepalived.conf. In a container and for a named witness, the command only prints the steps\n" +
+			"and exits with 1.\n" +
 			"\n" + voterWaitHelp +
-			"\nIt shows its plan and asks first. If a step fails, run it again.",
+			"\nIt shows its plan and asks first. If a step fails, run it again. Also run it again if the\n" +
+			"cluster's addresses have been written back into keepalived.conf.",
 		Example: "  keepmesh cluster leave",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d.cmd, d.out = cmd, cmd.OutOrStdout()
@@ -63,25 +64,36 @@ type departure struct {
 func (d *departure) run() error {
 	err := d.inspect()
 	if errors.Is(err, leave.ErrNoCluster) {
-		fmt.Fprintf(d.out, "%s, so nothing was changed\n", err)
-		return nil
+		return d.reportDone(err.Error() + ", so nothing was changed")
 	}
 	if err != nil {
 		return err
 	}
-	if d.status == nil && !aside.Exists(d.host.MeshFile) {
+	facts, err := d.host.Facts(d.nodeName(), d.status)
+	if err != nil {
+		return err
+	}
+	plan, err := leave.Decide(&facts, d.force)
+	switch {
+	case err != nil:
+		return err
+	case plan.Action == leave.Finish:
 		return d.finish()
+	case plan.Action == leave.ContinueAlone:
+		return d.continueAlone(&facts.Export)
 	}
-	if d.isLast() {
-		export, err := d.host.Export()
-		if err != nil {
-			return err
-		}
-		if !export.IsIdle {
-			return d.continueAlone(&export)
-		}
+	return d.retire(&facts, plan)
+}
+
+// reportDone prints the result for a daemon that is in no cluster. If the command is meant for the whole
+// host, it fails while a named witness is a member.
+func (d *departure) reportDone(result string) error {
+	isAboutHost := isUsualRunDir(d.given.RunDir) && d.given.MeshFile == ""
+	if witnesses := namedWitnesses(); isAboutHost && len(witnesses) > 0 {
+		return witnessSteps(d.out, witnesses...)
 	}
-	return d.retire()
+	fmt.Fprintln(d.out, result)
+	return nil
 }
 
 // inspect finds the daemon and its files, and refuses hosts on which the command must change nothing.
@@ -89,7 +101,7 @@ func (d *departure) inspect() (err error) {
 	g := &d.given
 	g.RunDir = runDir(d.cmd)
 	if name := cmp.Or(cluster.WitnessAt(g.RunDir), cluster.WitnessAt(g.MeshFile)); name != "" {
-		return witnessSteps(d.out, &cluster.Witness{Name: name})
+		return witnessSteps(d.out, cluster.Witness{Name: name})
 	}
 	g.Daemon, err = newClient(d.cmd).Files(d.cmd.Context())
 	isStopped := errors.Is(err, client.ErrNoDaemon) && !node.Occupied(g.RunDir)
@@ -111,7 +123,7 @@ func (d *departure) inspect() (err error) {
 		}
 	}
 	if inContainer(g.Daemon.PID) || d.host.ReadOnlyDir() != "" {
-		return containerSteps(d.out, d.host, d.nodeName())
+		return d.containerSteps()
 	}
 	if os.Geteuid() != 0 {
 		return errors.New("this user may not stop the daemon or move its files; run the command as root")
@@ -128,7 +140,7 @@ const electionTime = 5 * time.Second
 
 func (d *departure) awaitMajority() (*status.Status, error) {
 	c := daemon(d.cmd)
-	awaitStatus(d.cmd.Context(), c, electionTime, func(s *status.Status) bool { return s.Quorum.Have || !d.isMember() })
+	awaitStatus(d.cmd.Context(), c, electionTime, func(s *status.Status) bool { return s.Quorum.Have || !d.host.IsMember() })
 	s, err := c.StatusForDecision(d.cmd.Context())
 	return &s, err
 }
@@ -138,23 +150,6 @@ func (d *departure) nodeName() string {
 		return d.status.Node
 	}
 	return termtext.Line(d.host.Mesh.NodeName)
-}
-
-// isMember reports whether the cluster still counts on this node.
-func (d *departure) isMember() bool {
-	dir := d.host.Mesh.DataDir
-	return cluster.HasVoted(dir) && !cluster.WasRemoved(dir)
-}
-
-func (d *departure) hasMajority() bool { return d.status != nil && d.status.Quorum.Have }
-
-// isLast reports whether this node is the whole cluster.
-func (d *departure) isLast() bool {
-	if !d.hasMajority() || !d.isMember() {
-		return cluster.IsSoleMember(d.host.Mesh.DataDir)
-	}
-	isOther := func(m status.Member) bool { return m.Name != d.status.Node }
-	return d.status.Quorum.Voters == 1 && !slices.ContainsFunc(d.status.AllMembers(), isOther)
 }
 
 // agree prints the plan, and asks whether to carry it out.
@@ -243,6 +238,5 @@ func (d *departure) finish() error {
 			return unfinished(err)
 		}
 	}
-	fmt.Fprintln(d.out, "This host has left its cluster.")
-	return nil
+	return d.reportDone("This host has left its cluster.")
 }

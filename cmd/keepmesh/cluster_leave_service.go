@@ -164,22 +164,36 @@ func inContainer(pid int) bool {
 	return slices.Contains(containerInits, strings.TrimSpace(string(first))) && strings.TrimSpace(string(children)) == strconv.Itoa(pid)
 }
 
-func containerSteps(w io.Writer, h *leave.Host, name string) error {
-	fmt.Fprintf(w, "To take %s out of its cluster:\n"+
-		"1. Run `keepmesh cluster remove %[1]s` here or on another member. Skip that on the last member.\n"+
+func (d *departure) containerSteps() error {
+	h := d.host
+	removal := removalStep(d.identity(), "") + " here or on another member. Skip that on the last member, or if this is a copy of another node"
+	if cluster.IsCopy(h.Mesh.DataDir) {
+		removal = "Remove no member, because this node is a copy of one that keeps its vote"
+	}
+	fmt.Fprintf(d.out, "To take %s out of its cluster:\n"+
+		"1. %s.\n"+
 		"2. Stop and delete the container, or stop the daemon, so that it does not start again.\n"+
-		"3. Move %[2]s, the key and the volume of %[3]s away, and %[4]s if it has any of the cluster's addresses.\n"+
+		"3. Move %s, the key and the volume of %s away, and %s if it has any of the cluster's addresses.\n"+
 		"4. Run `keepmesh cluster keys rotate` on a member, and take this host out of `join` in each mesh.conf.\n",
-		name, termtext.Line(h.MeshFile), termtext.Line(h.Mesh.DataDir), termtext.Line(h.OwnFile))
+		d.nodeName(), removal, termtext.Line(h.MeshFile), termtext.Line(h.Mesh.DataDir), termtext.Line(h.OwnFile))
 	return errors.New("nothing was changed, because the daemon runs in a container or its files are read-only; follow the steps above")
 }
 
-func witnessSteps(w io.Writer, x *cluster.Witness) error {
-	fmt.Fprintf(w, "To take the witness %s out of its cluster:\n"+
-		"1. Run `keepmesh cluster remove NODE --run-dir %s`. NODE is its name in `keepmesh cluster members`.\n"+
-		"2. Run `systemctl disable --now %s`.\n"+
-		"3. Move %s and %s away.\n"+
-		"4. Run `keepmesh cluster keys rotate` on a member, and take this witness out of `join` in each mesh.conf.\n",
-		x.Name, x.RunDir(), x.Unit(), filepath.Dir(x.MeshFile()), x.DataDir())
-	return errors.New("nothing was changed, because a named witness shares this host with other daemons; follow the steps above")
+func witnessSteps(w io.Writer, witnesses ...cluster.Witness) error {
+	for _, x := range witnesses {
+		removal := removalStep(storedIdentity(x.DataDir()), " --run-dir "+x.RunDir())
+		switch {
+		case cluster.IsCopy(x.DataDir()):
+			removal = "Remove no member, because this witness is a copy of one that keeps its vote"
+		case cluster.WasRemoved(x.DataDir()):
+			removal = "Remove no member, because this witness has been removed already"
+		}
+		fmt.Fprintf(w, "To take the witness %s out of its cluster:\n"+
+			"1. %s.\n"+
+			"2. Run `systemctl disable --now %s`.\n"+
+			"3. Move %s and %s away.\n"+
+			"4. Run `keepmesh cluster keys rotate` on a member, and take this witness out of `join` in each mesh.conf.\n",
+			x.Name, removal, x.Unit(), filepath.Dir(x.MeshFile()), x.DataDir())
+	}
+	return errors.New("no named witness was changed, because it may share this host with other daemons; follow the steps above")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // answerMisuse adds the usage and examples to errors about arguments, and makes an unknown
@@ -166,13 +167,24 @@ func isConfigured(file string) bool {
 // witnessRoot has a directory for each witness on this host.
 var witnessRoot = filepath.Dir(filepath.Dir((&cluster.Witness{Name: "any"}).MeshFile()))
 
-// witnessRunDirs returns the run directories of the witnesses on this host.
-func witnessRunDirs() (dirs []string) {
+// namedWitnesses returns the witnesses on this host. A directory such as NAME.former, which an operator has
+// moved away, names none unless its mesh.conf is for that name.
+func namedWitnesses() (list []cluster.Witness) {
 	files, _ := filepath.Glob(filepath.Join(witnessRoot, "*", "mesh.conf")) // the pattern is valid
 	for _, file := range files {
-		dirs = append(dirs, (&cluster.Witness{Name: filepath.Base(filepath.Dir(file))}).RunDir())
+		w := cluster.Witness{Name: filepath.Base(filepath.Dir(file))}
+		m, _ := config.LoadMesh(file) // a damaged file still counts
+		isMoved := m != nil && strings.HasPrefix(m.DataDir, filepath.Dir(w.DataDir())+"/") && m.DataDir != w.DataDir()
+		if !isMoved {
+			list = append(list, w)
+		}
 	}
-	return dirs
+	return list
+}
+
+// witnessRunDirs returns the run directories of the witnesses on this host.
+func witnessRunDirs() []string {
+	return xslices.Map(namedWitnesses(), func(w cluster.Witness) string { return w.RunDir() })
 }
 
 // ownUnit returns the service that runs keepmesh on this host. With a drop-in, that is

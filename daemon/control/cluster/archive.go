@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/internal/aside"
 	"github.com/keepmesh/keepmesh/internal/safepath"
@@ -58,6 +59,15 @@ func archiveState(dataDir string) error {
 	return nil
 }
 
+// forgetOtherCluster lets a host that has left one cluster start as a new node of another.
+func forgetOtherCluster(cfg *config.Mesh) error {
+	previous := DepartedFrom(cfg.DataDir)
+	if previous == "" || previous == cfg.ClusterName || HasState(cfg.DataDir) {
+		return nil
+	}
+	return archiveState(cfg.DataDir)
+}
+
 // RecordDeparture makes a stopped node start as a removed one, if its files are ever restored. served
 // identifies what the cluster serves, and ServedAtDeparture returns it.
 func RecordDeparture(dataDir, clusterName string, served []string) error {
@@ -75,6 +85,25 @@ func ServedAtDeparture(dataDir string) []string {
 		return d.Served
 	}
 	return nil
+}
+
+// DepartedFrom returns the name of the cluster that the node in a data_dir was removed from, or "".
+func DepartedFrom(dataDir string) string {
+	if d := readRemoval(dataDir); d != nil {
+		return d.Cluster
+	}
+	return ""
+}
+
+// StoredUUID returns the identity in a data_dir, or "" if it is missing or damaged.
+func StoredUUID(dataDir string) string {
+	uuid, _ := link.KnownUUID(dataDir)
+	return uuid
+}
+
+// IsCopy reports whether the node in a data_dir has learned that another machine runs with its identity.
+func IsCopy(dataDir string) bool {
+	return openTenureFile(dataDir, StoredUUID(dataDir)).read().Copy
 }
 
 // HasVoted reports whether the node in a data_dir has been admitted to a cluster.

@@ -52,7 +52,7 @@ func (m *Member) handOver(ctx context.Context, s *status.Status, n consensus.Nod
 		out.Handover = &client.RemovalHandover{Done: done.Done}
 		return s.Maintained(n.Name) == nil, nil
 	case leased && !force:
-		return false, fmt.Errorf("%s was not removed because it cannot hand over its addresses; `keepmesh cluster remove --force %[1]s` removes it anyway. The handover failed with: %w", n.Name, err)
+		return false, fmt.Errorf("%s was not removed because it cannot hand over its addresses; `keepmesh cluster remove --force %s` removes it anyway. The handover failed with: %w", n.Name, n.UUID, err)
 	}
 	out.Handover = &client.RemovalHandover{Kept: held}
 	return false, nil

@@ -82,7 +82,7 @@ func Find(g Given) (*Host, error) {
 // loadMesh sets h.Mesh. The running settings take precedence over the file, which may be edited or damaged.
 func (h *Host) loadMesh(file string, running *client.NodeFiles) error {
 	if file == "" && running.DataDir == "" {
-		return ErrNoCluster
+		return h.loadDeparture()
 	}
 	mesh, problems := cluster.LoadMesh(cmp.Or(file, h.MeshFile))
 	h.Mesh = cmp.Or(mesh, config.BrokenMesh("unusable"))
@@ -94,6 +94,15 @@ func (h *Host) loadMesh(file string, running *client.NodeFiles) error {
 	default:
 		return fmt.Errorf("%s cannot be used, so this node's data_dir is unknown; start the daemon, or fix the errors that `keepmesh check %[1]s` lists", file)
 	}
+	return nil
+}
+
+// loadDeparture sets h.Mesh for a host that has left, and whose mesh.conf.former has been deleted since.
+func (h *Host) loadDeparture() error {
+	if h.MeshFile != config.DefaultMeshFile || cluster.ServedAtDeparture(config.DefaultDataDir) == nil {
+		return ErrNoCluster
+	}
+	h.Mesh = &config.Mesh{ClusterName: cluster.DepartedFrom(config.DefaultDataDir), NodeName: plainID(), DataDir: config.DefaultDataDir}
 	return nil
 }
 

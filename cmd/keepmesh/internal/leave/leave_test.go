@@ -127,6 +127,16 @@ func TestExport(t *testing.T) {
 	}
 }
 
+func TestFindRefusesADataDirOfAnotherUser(t *testing.T) {
+	g := member(t, "", "")
+	if err := os.Chown(g.MeshFile, 64123, 64123); err != nil {
+		t.Skip("it needs root")
+	}
+	if _, err := Find(g); err == nil || !strings.Contains(err.Error(), "data_dir") {
+		t.Errorf("root would rename files in a directory that an ordinary user has named: %v", err)
+	}
+}
+
 func TestOrdinaryUserChoosesNoFileOfOthers(t *testing.T) {
 	user, path := &syscall.Stat_t{Uid: 64123}, t.TempDir()
 	if mayTouch(user, path, "/usual") || !mayTouch(user, "/usual", "/usual") || !mayTouch(nil, path, "/usual") {

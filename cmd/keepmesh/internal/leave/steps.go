@@ -43,7 +43,8 @@ func (h *Host) SetStateAside(w io.Writer) error {
 	if err := h.setKeyAside(w); err != nil {
 		return err
 	}
-	if err := cluster.SetStateAside(h.Mesh.DataDir); err != nil {
+	hadState := cluster.HasState(h.Mesh.DataDir)
+	if err := cluster.SetStateAside(h.Mesh.DataDir); err != nil || !hadState {
 		return err
 	}
 	fmt.Fprintf(w, "the cluster's state in %s is set aside as *.former\n", termtext.Line(h.Mesh.DataDir))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/aside"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
@@ -35,6 +36,9 @@ func (t takeover) back() error {
 	}
 	if err := t.checkKeepalivedInstalled(h.service); err != nil {
 		return fmt.Errorf("nothing was done because %w; install its package first", err)
+	}
+	if t.hasNoConfiguration(h) {
+		return t.backWithoutConfiguration(h)
 	}
 	pushed, err := t.configuration(h)
 	if err == nil && !t.anyway {
@@ -60,6 +64,32 @@ func (t takeover) back() error {
 		return err
 	}
 	fmt.Fprintln(t.out, result)
+	return t.removePolicy()
+}
+
+// hasNoConfiguration reports whether keepmesh has nothing to run on this host, as after `cluster leave`. A
+// running member has at least its vote.
+func (t takeover) hasNoConfiguration(h hostState) bool {
+	info, err := os.Stat(t.root + h.options.Node.ConfigFile)
+	hasNoFile := errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0)
+	if !hasNoFile || (h.unit != "" && t.exists(config.DefaultMeshFile)) {
+		return false
+	}
+	pushed, err := t.pushed()
+	return err == nil && pushed.number == 0
+}
+
+// backWithoutConfiguration switches the unit, and leaves it stopped.
+func (t takeover) backWithoutConfiguration(h hostState) error {
+	if err := t.stopAndWrite(t.filesForKeepalived()); err != nil {
+		return err
+	}
+	file := h.options.Node.ConfigFile
+	fmt.Fprintf(t.out, "keepalived.service will run keepalived, and stays stopped because %s is missing or empty.\n", file)
+	if former := aside.Latest(t.root + file); former != "" {
+		fmt.Fprintf(t.out, "The previous file is %s. It would compete with a cluster that still serves its addresses.\n", strings.TrimPrefix(former, t.root))
+	}
+	fmt.Fprintf(t.out, "Write or restore %s; then %s\n", file, t.startAdvice())
 	return t.removePolicy()
 }
 
@@ -128,6 +158,7 @@ func (t takeover) uninstall() error {
 		return t.back()
 	}
 	wasEnabled := t.isEnabled()
+	isIdle := err == nil && t.hasNoConfiguration(h)
 	if err == nil {
 		err = t.checkKeepalivedInstalled(h.service)
 	}
@@ -142,8 +173,10 @@ func (t takeover) uninstall() error {
 		}
 	}
 	files := t.filesForKeepalived()
-	if err != nil {
+	if err != nil && !isIdle {
 		fmt.Fprintf(t.out, "warning: this host no longer serves its addresses, because keepalived cannot take over (%v)\n", err)
+	}
+	if err != nil {
 		files.remove(bootLink)
 	}
 	if err := t.stopAndWrite(files); err != nil {

@@ -102,3 +102,29 @@ func TestTakeoverBackNeedsTheNameOfASubnetsInterface(t *testing.T) {
 		t.Error("an own file with a subnet is accepted")
 	}
 }
+
+// `cluster leave` has stopped the daemon, and set keepalived.conf aside.
+func TestWaysBackWithoutAConfiguration(t *testing.T) {
+	for _, isRemoval := range []bool{false, true} {
+		h := newHost(t, "")
+		if err := h.forward(); err != nil {
+			t.Fatal(err)
+		}
+		h.running = ""
+		h.output.Reset()
+		file := h.root + config.DefaultFile
+		if err := os.Rename(file, file+".former"); err != nil {
+			t.Fatal(err)
+		}
+		run := h.back
+		if isRemoval {
+			run = h.uninstall
+		}
+		if err := run(); err != nil || h.running != "" || h.hasDropIn() {
+			t.Errorf("got %v, and %q runs", err, h.running)
+		}
+		if said := h.output.String(); strings.Contains(said, "warning") || (!isRemoval && !strings.Contains(said, config.DefaultFile+".former")) {
+			t.Errorf("got %q", said)
+		}
+	}
+}
