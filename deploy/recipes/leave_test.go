@@ -3,6 +3,7 @@ package recipes
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // Each host runs keepmesh in another way. It leaves, reboots, and joins again.
@@ -54,4 +55,57 @@ func TestLeaveAndJoinAgain(t *testing.T) {
 	t.Logf("lb4# keepmesh cluster leave --yes\n%s", s.run("lb4", "keepmesh cluster leave --yes"))
 	s.reboot("lb4")
 	s.holds(serviceAddress, "lb4")
+}
+
+// The hosts run the README's file, and have either no file of their own or that one, as the Ansible
+// role leaves them.
+func TestEndACluster(t *testing.T) {
+	for name, c := range map[string]struct {
+		policy     string
+		hasOwnFile bool
+	}{
+		"availability":          {"availability", false},
+		"quorum":                {"quorum", false},
+		"quorum with own files": {"quorum", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			s.canReboot = true
+			s.withNodes("lb", 3).installWithWebServer()
+			s.formCluster()
+			conf := strings.Replace(s.read("../examples/three-nodes.conf"), "fencing_policy quorum", "fencing_policy "+c.policy, 1)
+			for _, name := range s.nodes {
+				s.run(name, "systemctl enable nginx")
+				if c.hasOwnFile {
+					s.write(name, keepalivedConf, conf)
+				}
+			}
+			s.write("lb1", pushedConf, conf)
+			s.run("lb1", "keepmesh config push --yes --now "+pushedConf+" && keepmesh status --wait 80s")
+			if s.server(serviceAddress, "") != "lb1" {
+				s.run("lb1", "keepmesh failover VI_web --to lb1 --hold 1s")
+			}
+
+			p := s.open("cluster.md")
+			p.only("End a cluster")
+			s.costs("ending the cluster", 0, func() {
+				if c.policy == "quorum" {
+					s.run("lb1", `echo y | EDITOR="sed -i /fencing_policy/d" script -qec "keepmesh config edit --watch 5s" /dev/null`)
+				}
+				p.follow("End a cluster")
+				time.Sleep(5 * time.Second) // a backup that misses the adverts takes over in this time
+			})
+
+			for _, name := range s.nodes {
+				s.reboot(name)
+			}
+			// Each host serves in turn, without the others.
+			holder := ""
+			for range s.nodes {
+				holder = s.server(serviceAddress, holder)
+				s.run(holder, "test ! -e "+meshConf)
+				s.powerOff(holder)
+			}
+		})
+	}
 }
