@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// routerConf is the other side of the recipe's sessions.
+// routerConf is the other side of the recipe's sessions. The test enables the one with lb1 last.
 const routerConf = `router id 10.0.0.1;
 protocol device {}
 protocol bfd {}
 protocol kernel { ipv4 { export all; }; }
 template bgp node { local as 64500; bfd on; ipv4 { import all; export none; }; }
-protocol bgp lb1 from node { neighbor 10.0.0.11 as 64501; }
+protocol bgp lb1 from node { disabled; neighbor 10.0.0.11 as 64501; }
 protocol bgp lb2 from node { neighbor 10.0.0.12 as 64501; }
 protocol bgp lb3 from node { neighbor 10.0.0.13 as 64501; }`
 
@@ -21,18 +21,26 @@ func TestBGP(t *testing.T) {
 	s.run("router", "echo '"+routerConf+"' >/etc/bird/bird.conf && systemctl start bird")
 	s.formCluster()
 	p := s.open("recipes/bgp.md")
+	p.withAnyHolder()
 	p.follow("Set it up", "Try it")
+	const listAnnouncers = `birdc show route 192.0.2.10/32 | grep -o '\[lb.' | tr -d '[' | sort`
 	announcers := func(want ...string) {
 		t.Helper()
 		p.eventually("routes from "+strings.Join(want, " and "), func() (bool, string) {
-			out := p.run("router", `birdc show route 192.0.2.10/32 | grep -o '\[lb.' | tr -d '[' | sort`)
+			out := p.run("router", listAnnouncers)
 			return out == strings.Join(want, "\n"), out
 		})
 		p.await("router", "ping -c 1 -W 1 192.0.2.10", " 0% packet loss")
 	}
-	announcers("lb1")
-	p.await("lb1", "keepmesh status", "survives the loss of 1")
+
+	// The first node with a session keeps the address, although lb1 has a higher priority.
+	first := p.run("router", listAnnouncers)
+	p.run("router", "birdc enable lb1")
+	p.run("lb1", "keepmesh status --wait 80s")
 	p.raisesNoAlert()
+	announcers(first)
+	p.run("lb1", "keepmesh failover VI_web --to lb1")
+	announcers("lb1")
 
 	p.run("lb1", "systemctl stop bird")
 	announcers("lb2")
