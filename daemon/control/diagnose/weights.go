@@ -53,14 +53,19 @@ func (v *view) priorityRange() (failing, passing int) {
 	return min(max(failing, 1), int(vrrp.Owner)-1), min(passing, int(vrrp.Owner)-1)
 }
 
-// uselessWeights says why no other node would take the address from v if all its weighted checks
-// failed, and what to change. It is empty if one would, or if that cannot be known.
-func (r *router) uselessWeights(v *view) string {
+// dependsOnWeights reports whether only the known weights of v's checks can move the address away from it.
+func (r *router) dependsOnWeights(v *view) bool {
 	// Beside a check without a weight, which moves the address, a weight may be a mere preference. A
 	// tracked file may hold any number, and a reversed check has no failure.
 	mayMove := slices.ContainsFunc(v.inst.Checks, func(c ipc.Check) bool { return c.Weight == 0 || c.Reverse || c.IsFile() })
 	isExempt := mayMove || v.inst.Pool != nil || v.inst.Priority == int(vrrp.Owner)
-	if !v.current() || len(v.inst.Checks) == 0 || isExempt || len(r.views) == 1 || r.hasForeignPeers {
+	return v.current() && len(v.inst.Checks) > 0 && !isExempt && len(r.views) > 1 && !r.hasForeignPeers
+}
+
+// uselessWeights says why no other node would take the address from v if all its weighted checks
+// failed, and what to change. It is empty if one would, or if that cannot be known.
+func (r *router) uselessWeights(v *view) string {
+	if !r.dependsOnWeights(v) {
 		return ""
 	}
 	failing, passing := v.priorityRange()
@@ -84,6 +89,7 @@ func (r *router) uselessWeights(v *view) string {
 
 // weights warns of weighted checks that cannot move an address. One node is named for each router.
 func (c *alarmList) weights(i *status.Instance, r *router) {
+	c.backupsOutOfReach(i, r)
 	if !slices.ContainsFunc(r.views, func(v *view) bool { return r.uselessWeights(v) != "" }) {
 		return // without sorting the views
 	}
@@ -95,4 +101,35 @@ func (c *alarmList) weights(i *status.Instance, r *router) {
 			return
 		}
 	}
+}
+
+// backupsOutOfReach notes the backups that could not preempt the holder if its weighted checks failed, although
+// another node could.
+func (c *alarmList) backupsOutOfReach(i *status.Instance, r *router) {
+	holder := r.first
+	if holder == nil || !r.dependsOnWeights(holder) || r.uselessWeights(holder) != "" {
+		return
+	}
+	failing, passing := holder.priorityRange()
+	var names []string
+	lowest := failing
+	for _, v := range r.views {
+		_, theirs := v.priorityRange()
+		if v != holder && v.current() && v.inst.Patience != "nopreempt" && theirs <= failing {
+			names = append(names, v.node.Name)
+			lowest = min(lowest, theirs)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	weight := passing - lowest + 1
+	if !slices.ContainsFunc(holder.inst.Checks, func(c ipc.Check) bool { return c.Weight > 0 }) {
+		weight = -weight
+	}
+	checks := holder.weightedChecks()
+	c.add(status.OfService, i.Name, "%s could not take %s from %s if check %s failed there, because the holder's priority falls only to %d. A %s of %d would suffice",
+		phrase.Listed(names), i.Name, holder.node.Name, phrase.Listed(checks), failing, phrase.Either(len(checks) == 1, "weight", "total weight"), weight).
+		because(status.CauseWeightTooSmall).on(holder.node.Name).as(status.Advice)
 }
