@@ -136,6 +136,14 @@ type problem struct {
 	check     string    // otherwise the check that fails
 }
 
+// advice says how to push a version in which a check or a virtual server is meant to fail.
+func (w *problem) advice() string {
+	if w.fault != nil && len(w.fault.FaultChecks) == 0 {
+		return ""
+	}
+	return ". If that is intended, push with --now, which skips the canary, so an error reaches all nodes at once"
+}
+
 // problems returns the faults and failing checks that a node reports itself.
 func (n *Seen) problems() []problem {
 	var out, reversed []problem
@@ -370,7 +378,7 @@ func (j *Judge) onNodes(now time.Duration, nodes []Seen, lasts lasting) (found [
 		for _, w := range n.problems() {
 			caused := !j.known(w.key+" "+n.Node) && !elsewhere(nodes, w.key) && !j.expected(nodes, &n, w)
 			if caused && !n.isRising(w.fault) && lasts(w.key+" "+n.Node, now, graceWrong, n.At) {
-				found = append(found, Bad{Node: n.Node, Why: w.text})
+				found = append(found, Bad{Node: n.Node, Why: w.text + w.advice()})
 			}
 		}
 	}
