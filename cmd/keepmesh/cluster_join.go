@@ -67,6 +67,10 @@ func inviteCommand() *cobra.Command {
 					fmt.Fprintf(cmd.ErrOrStderr(), "New hosts must reach this node at %s.\n"+
 						"--bind chooses that address when a cluster is formed. To change it now, edit `bind` and `join` in mesh.conf and reload.\n", x.Addr)
 				}
+				if x.Alternative != "" {
+					fmt.Fprintf(cmd.ErrOrStderr(), "That network also carries the adverts, so its failure can give an address two holders. The alternative is %s,\n"+
+						"on the network of the virtual addresses. If the cluster may use that network, make the change now and invite again.\n", x.Alternative)
+				}
 				if port, isDefault := cluster.PortOfToken(x.Token); !isDefault {
 					fmt.Fprintf(cmd.ErrOrStderr(), "This cluster does not use the default ports. Allow TCP and UDP %d and UDP %d between its hosts.\n", port, port+1)
 				}
@@ -80,7 +84,7 @@ func inviteCommand() *cobra.Command {
 	f.DurationVar(&q.For, "for", time.Hour, fmt.Sprintf("how long the invitation is valid, at most %.0fh", cluster.MaxInviteLifetime.Hours()))
 	f.IntVar(&q.Uses, "uses", 10, fmt.Sprintf("how many hosts may use it, at most %d", cluster.MaxInviteUses))
 	f.StringVar(&q.Cluster, "cluster", "keepmesh", "cluster name, if this forms a new cluster")
-	f.StringVar(&q.Bind, "bind", "", "this host's cluster address, if this forms a new cluster (default: the source address of its routes)")
+	f.StringVar(&q.Bind, "bind", "", "this host's cluster address, if this forms a new cluster (default: the source address of its adverts, or else of its default route)")
 	f.Uint16Var(&q.Port, "port", 0, "the cluster port, if this forms a new cluster; the next one is used too (default: the first free one from 7946)")
 	f.BoolVar(&list, "list", false, "list the open invitations instead of creating one")
 	f.StringVar(&revoke, "revoke", "", "cancel the invitation with this `ID`, which --list shows")
@@ -208,8 +212,7 @@ func awaitJoin(cmd *cobra.Command, c *client.Client) error {
 
 // formerFileNote names the file that `cluster leave` has set aside, if a new member runs nothing without it.
 func formerFileNote(ctx context.Context, c *client.Client, s *status.Status) string {
-	isWitness := slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == s.Node && m.Role == status.RoleWitness })
-	if isWitness || s.Config.Version > 0 {
+	if isWitness(s) || s.Config.Version > 0 {
 		return ""
 	}
 	files, err := c.Files(ctx)
@@ -222,6 +225,11 @@ func formerFileNote(ctx context.Context, c *client.Client, s *status.Status) str
 	}
 	return fmt.Sprintf("This host runs nothing, because the cluster has no pushed version and %s is missing or empty.\n"+
 		"If its previous file suits this cluster, run `cp -p %s %[1]s && keepmesh reload`.", files.OwnFile, former)
+}
+
+// isWitness reports whether the queried node is a witness.
+func isWitness(s *status.Status) bool {
+	return slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == s.Node && m.Role == status.RoleWitness })
 }
 
 // joinAsWitness sets up and starts an instance of keepmesh-witness@.service.

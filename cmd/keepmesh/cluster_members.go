@@ -20,7 +20,7 @@ import (
 func removeCommand() *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
-		Use: "remove NODE", Short: "Permanently remove a node from the cluster", Args: cobra.ExactArgs(1),
+		Use: "remove NODE", Short: "Permanently remove a node from the cluster", Args: cobra.ExactArgs(1), ValidArgsFunction: completeMembers,
 		Long: "NODE is a name, or a UUID from `keepmesh cluster members --json`. A running node first hands over\n" +
 			"its addresses and enters maintenance. It loses its vote, and from then on takes an address only if\n" +
 			"no member does. The command waits up to 15 s until it has recorded that. On that host,\n" +

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -37,3 +38,24 @@ var completeInstances = complete(func(s *status.Status, args []string) (out []st
 })
 
 var completeNodes = complete(func(s *status.Status, _ []string) []string { return memberNames(s.Members) })
+
+// completeMembers also offers the members that gossip has forgotten.
+var completeMembers = complete(func(s *status.Status, args []string) []string {
+	if len(args) > 0 {
+		return nil
+	}
+	return memberNames(s.AllMembers())
+})
+
+var completeRealServers = complete(func(s *status.Status, args []string) (out []string) {
+	if len(args) > 0 {
+		return nil
+	}
+	for n := range s.VirtualServers {
+		for k := range s.VirtualServers[n].RealServers {
+			out = append(out, s.VirtualServers[n].RealServers[k].Address)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+})

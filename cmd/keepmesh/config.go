@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
@@ -117,6 +118,9 @@ func showCommand() *cobra.Command {
 			}
 			var text bytes.Buffer
 			if effective {
+				if err := refuseCRLineEnds(cfg.Bundle); err != nil {
+					return err
+				}
 				nameInterfaces(cmd, cfg, nodeID)
 				exported, limits := cfg.ForKeepalived()
 				for _, limit := range limits {
@@ -142,6 +146,18 @@ func showCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&secrets, "secrets", false, "also print the passwords and keys of a pushed version")
 	cmd.Flags().StringVar(&nodeID, "node", "", "node name for @id lines (default: this node)")
 	return cmd
+}
+
+// refuseCRLineEnds fails for a file whose lines end with a carriage return alone. Both daemons read it as one line.
+func refuseCRLineEnds(b config.Bundle) error {
+	for _, f := range b.Files {
+		text := strings.TrimSpace(f.Text)
+		if strings.Contains(text, "\r") && !strings.Contains(text, "\n") {
+			return exitError{code: 2, text: termtext.Line(f.Path) + " has CR-only line ends, so it is read as a single line; " +
+				"convert each carriage return to a line feed, as with `sed -i 's/\\r/\\n/g' FILE`"}
+		}
+	}
+	return nil
 }
 
 // nameInterfaces resolves the subnets of a configuration on this host, unless it is read as another

@@ -97,6 +97,7 @@ func hideArguments(out io.Writer, nodes []client.ConfigCheck, secrets bool) {
 func printPlan(out io.Writer, a *client.ConfigAnswer) error {
 	printEffects(out, a)
 	printMoves(out, a.Moves)
+	printUnprobed(out, a.Unprobed)
 	printAway(out, a.Away)
 	if a.Same {
 		fmt.Fprintf(out, "version %d is identical; nothing to do\n", a.Version)
@@ -140,6 +141,14 @@ func problemLines(n *client.ConfigCheck) (out []string) {
 		}
 	}
 	return out
+}
+
+// printUnprobed warns of the new addresses that no node has probed.
+func printUnprobed(out io.Writer, count int) {
+	if count > 0 {
+		fmt.Fprintf(out, "warning: %d new %s not probed. A node probes about 8 at a time, so check yourself that no other host uses %s, as with `arping -D`\n",
+			count, phrase.Either(count == 1, "address was", "addresses were"), phrase.Either(count == 1, "it", "them"))
+	}
 }
 
 // printMoves prints the addresses that a push is expected to move.

@@ -519,6 +519,7 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	}
 	if p.yes {
 		printEffects(out, &answer)
+		printUnprobed(out, answer.Unprobed)
 	}
 	if !reflect.DeepEqual(answer.Moves, accepted) {
 		printMoves(out, answer.Moves)

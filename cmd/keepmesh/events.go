@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -84,6 +85,9 @@ func eventsCommand() *cobra.Command {
 					noteIncompleteLog(cmd, node)
 				}
 			})
+		}
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			err = errors.New("the daemon has stopped or restarted; run the command again to continue")
 		}
 		err = cmp.Or(err, printEvents(cmd, sorter.Flush()...))
 		if err != nil || inJSON(cmd) || about == nil || about.seen {

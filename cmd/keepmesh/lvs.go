@@ -41,7 +41,7 @@ func drainCommand() *cobra.Command {
 	var limit time.Duration
 	var wait, force bool
 	cmd := &cobra.Command{
-		Use: "drain REAL", Short: "Stop new connections to a real server by setting its weight to 0", Args: cobra.ExactArgs(1),
+		Use: "drain REAL", Short: "Stop new connections to a real server by setting its weight to 0", Args: cobra.ExactArgs(1), ValidArgsFunction: completeRealServers,
 		Long: "REAL is ADDRESS:PORT, or an address for all its ports. Established connections continue.\n" +
 			"In a cluster the drain applies to every node. It survives reloads and restarts, and also covers\n" +
 			"virtual servers that a reload adds. Draining the last healthy server needs --force, or a\n" +
@@ -98,9 +98,10 @@ func undrainCommand() *cobra.Command {
 	var virtual string
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "undrain REAL", Short: "Restore the weight of a drained real server", Args: cobra.ExactArgs(1),
+		Use: "undrain REAL", Short: "Restore the weight of a drained real server", Args: cobra.ExactArgs(1), ValidArgsFunction: completeRealServers,
 		Long: "A server that is down gets connections only once its checks pass on the holder. --wait returns\n" +
-			"then, also if the server is no longer drained. It has no time limit of its own.",
+			"then, also if the server is no longer drained. It skips virtual servers in which the server has\n" +
+			"weight 0, and has no time limit of its own.",
 		Example: "  keepmesh lvs undrain 10.0.0.2\n  timeout 5m keepmesh lvs undrain 10.0.0.2 --wait",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := daemon(cmd)

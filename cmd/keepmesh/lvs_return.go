@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // undrainedServers returns the servers that `undrain --wait` waits for although it has ended no drain. If
@@ -61,8 +62,9 @@ func awaitReturn(ctx context.Context, w io.Writer, c *client.Client, d *client.D
 			return fmt.Errorf("stopped waiting; the server gets connections once its checks pass: %w", ctx.Err())
 		}
 	}
-	for _, s := range d.Servers {
-		fmt.Fprintf(w, "%s of %s gets connections\n", s.Real, s.Virtual)
+	for n, s := range d.Servers {
+		result := phrase.Either(wait.isSkipped[n], "is skipped, because it has weight 0 in the configuration", "gets connections")
+		fmt.Fprintf(w, "%s of %s %s\n", s.Real, s.Virtual, result)
 	}
 	return nil
 }
@@ -71,16 +73,34 @@ func awaitReturn(ctx context.Context, w io.Writer, c *client.Client, d *client.D
 type returnWait struct {
 	*client.Drained
 	wasUndrained map[int]bool // by index into Servers: the holder has been seen without the drain
+	isSkipped    map[int]bool // likewise: the last result of withoutWeight
+}
+
+// withoutWeight returns the indexes of the servers whose configured weight is 0, unless that is all of them.
+func (x *returnWait) withoutWeight(l *status.LVS) map[int]bool {
+	indexes := map[int]bool{}
+	for n, s := range x.Servers {
+		if _, r := l.Server(s.Virtual, s.Real); r != nil && r.Weight == 0 && r.EffectiveWeight == 0 {
+			indexes[n] = true
+		}
+	}
+	if len(indexes) == len(x.Servers) {
+		return nil
+	}
+	return indexes
 }
 
 // obstacle returns why one of the servers gets no connections yet, or "". It fails if waiting cannot help.
 func (x *returnWait) obstacle(l *status.LVS) (first string, err error) {
 	outdated := slices.IndexFunc(l.Missing, func(m status.MissingReport) bool { return m.Outdated })
+	x.isSkipped = x.withoutWeight(l)
 	for n := range x.Servers {
 		s := &x.Servers[n]
 		v, r := l.Server(s.Virtual, s.Real)
 		name := s.Real + " of " + s.Virtual
 		switch {
+		case x.isSkipped[n]:
+			continue
 		case r == nil:
 			return "", fmt.Errorf("%s is not in the holder's configuration, so it gets no connections", name)
 		case v.Uncounted != "" && outdated >= 0:

@@ -35,3 +35,25 @@ func TestAnUndrainIsCompleteWhenTheHolderSendsClients(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUndrainSkipsServicesWithoutWeight(t *testing.T) {
+	wait := returnWait{Drained: &client.Drained{Servers: []client.DrainedServer{{Real: "r", Virtual: "a"}, {Real: "r", Virtual: "b"}}}, wasUndrained: map[int]bool{}}
+	service := func(name string, weight int, isAlive bool) status.VirtualServer {
+		r := status.RealServer{Name: "r", Alive: isAlive, InTable: isAlive, Weight: weight, EffectiveWeight: weight}
+		return status.VirtualServer{Name: name, Kernel: status.KernelOK, RealServers: []status.RealServer{r}}
+	}
+	for name, c := range map[string]struct {
+		a, b         status.VirtualServer
+		waits, fails bool
+	}{
+		"the other is up":      {a: service("a", 0, true), b: service("b", 1, true)},
+		"the skipped one down": {a: service("a", 0, false), b: service("b", 1, true)},
+		"the other is down":    {a: service("a", 0, true), b: service("b", 1, false), waits: true},
+		"none remains":         {a: service("a", 0, true), b: service("b", 0, true), fails: true},
+	} {
+		got, err := wait.obstacle(&status.LVS{VirtualServers: []status.VirtualServer{c.a, c.b}})
+		if (got != "") != c.waits || (err != nil) != c.fails {
+			t.Errorf("%s: got %q and %v", name, got, err)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -78,7 +79,16 @@ func sendTestMessage(cmd *cobra.Command) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), notifyTimeout)
 	defer cancel()
 	result, err := daemon(cmd).TestNotify(ctx)
-	if err = answer(cmd, result, err, result.Write); err == nil && !result.OK() {
+	err = answer(cmd, result, err, func(w io.Writer) {
+		result.Write(w)
+		if len(result.Deliveries) > 0 {
+			return
+		}
+		if s, _ := daemon(cmd).Status(ctx); isWitness(&s) { // without a status, the general advice applies
+			fmt.Fprintln(w, "A witness is the exception, and silently skips a notify_alarm that it lacks, that names a user, or that its pushed_commands does not allow.")
+		}
+	})
+	if err == nil && !result.OK() {
 		return exitError{code: 1}
 	}
 	return err

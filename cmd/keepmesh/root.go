@@ -52,6 +52,8 @@ func rootCommand() *cobra.Command { return rootWith(slices.Collect(maps.Values(c
 func rootWith(parts ...func() *cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use: "keepmesh", Short: "High availability for floating addresses: keepalived-compatible VRRP and load balancing, with a cluster",
+		Long: "Start with `keepmesh cluster invite` to form a cluster, or with `keepmesh takeover` on a host that runs\n" +
+			"keepalived. The manual is in /usr/share/doc/keepmesh.",
 		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,

@@ -92,7 +92,7 @@ func unknownCommand(c *cobra.Command, name string) error {
 	if len(meant) > 0 {
 		hint = "did you mean " + strings.Join(meant, " or ") + "? Or "
 	}
-	return fmt.Errorf("%s has no command %s; %ssee %[1]s --help", c.CommandPath(), name, hint)
+	return fmt.Errorf("unknown command %q; %ssee %s --help", name, hint, c.CommandPath())
 }
 
 // elsewhere suggests commands of that name in other groups, and the systemd command for actions

@@ -73,16 +73,16 @@ func TestAdviceNamesTheUnitThatRunsKeepmesh(t *testing.T) {
 
 func TestUnknownCommandGetsASuggestion(t *testing.T) {
 	for args, want := range map[string]string{
-		"statsu":       "keepmesh has no command statsu; did you mean status? Or see keepmesh --help",
-		"start":        "keepmesh has no command start; did you mean systemctl start keepmesh? Or see keepmesh --help",
-		"ui":           "keepmesh has no command ui; see keepmesh --help",
-		"apply -f x":   "keepmesh has no command apply; did you mean keepmesh config push? Or see keepmesh --help",
-		"cluster info": "keepmesh cluster has no command info; did you mean keepmesh status? Or see keepmesh cluster --help",
-		"zzzzzz":       "keepmesh has no command zzzzzz; see keepmesh --help",
-		"join":         "keepmesh has no command join; did you mean keepmesh cluster join? Or see keepmesh --help",
-		"config check": "keepmesh config has no command check; did you mean keepmesh check? Or see keepmesh config --help",
-		"config undo":  "keepmesh config has no command undo; did you mean rollback? Or see keepmesh config --help",
-		"config psuh":  "keepmesh config has no command psuh; did you mean push? Or see keepmesh config --help",
+		"statsu":       `unknown command "statsu"; did you mean status? Or see keepmesh --help`,
+		"start":        `unknown command "start"; did you mean systemctl start keepmesh? Or see keepmesh --help`,
+		"ui":           `unknown command "ui"; see keepmesh --help`,
+		"apply -f x":   `unknown command "apply"; did you mean keepmesh config push? Or see keepmesh --help`,
+		"cluster info": `unknown command "info"; did you mean keepmesh status? Or see keepmesh cluster --help`,
+		"zzzzzz":       `unknown command "zzzzzz"; see keepmesh --help`,
+		"join":         `unknown command "join"; did you mean keepmesh cluster join? Or see keepmesh --help`,
+		"config check": `unknown command "check"; did you mean keepmesh check? Or see keepmesh config --help`,
+		"config undo":  `unknown command "undo"; did you mean rollback? Or see keepmesh config --help`,
+		"config psuh":  `unknown command "psuh"; did you mean push? Or see keepmesh config --help`,
 	} {
 		root := rootCommand()
 		root.SetArgs(strings.Fields(args))

@@ -72,6 +72,9 @@ type Invited struct {
 	Until time.Time `json:"until"`
 	Uses  int       `json:"uses"`
 	Role  string    `json:"role"`
+	// Alternative is this host's address beside the virtual addresses. It is set only if the request has formed a
+	// cluster on the network of the adverts, and that is another one.
+	Alternative string `json:"alternative,omitempty"`
 }
 
 // Invite creates an invitation to join the cluster.

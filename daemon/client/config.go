@@ -181,6 +181,8 @@ type ConfigAnswer struct {
 	Shared bool `json:"shared,omitempty"`
 	// Away lists the unreachable members, which get the version when they return.
 	Away []string `json:"away,omitempty"`
+	// Unprobed counts the new addresses that no node has probed, so another host may use them.
+	Unprobed int `json:"unprobed,omitempty"`
 	// Blocked says why nothing can be pushed at the moment, and what to do.
 	Blocked string `json:"blocked,omitempty"`
 }

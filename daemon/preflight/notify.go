@@ -29,8 +29,7 @@ func (t *NotifyTest) OK() bool {
 func (t *NotifyTest) Write(w io.Writer) {
 	if len(t.Deliveries) == 0 {
 		fmt.Fprintf(w, "%s sends alarms only to its journal. Set notify_alarm in global_defs, or smtp_alert with smtp_server and "+
-			"notification_email. If one is set, `keepmesh status` shows why it is disabled. A witness is the exception, and "+
-			"silently skips a notify_alarm that it lacks, that names a user, or that its pushed_commands does not allow.\n", t.Node)
+			"notification_email. If one is set, `keepmesh status` shows why it is disabled.\n", t.Node)
 	}
 	for _, d := range t.Deliveries {
 		if d.Error == "" {

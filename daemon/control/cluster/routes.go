@@ -51,6 +51,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 			return
 		}
 		m := mgr.Member()
+		choosesAddress := m == nil && q.Bind == ""
 		if m == nil {
 			m, err = mgr.found(r.Context(), q)
 		} else {
@@ -61,6 +62,9 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 			return
 		}
 		out, err := m.invite(r.Context(), q, host.Caller(r))
+		if snap := mgr.proc.LastSnapshot(); choosesAddress {
+			out.Alternative = alternativeBind(&snap, m.port.Addrs()[0].Addr())
+		}
 		host.Respond(w, out, host.StoreStatusCode(err), err)
 	})
 	mux.HandleFunc("GET /v1/cluster/invitations", mgr.WithMember(func(w http.ResponseWriter, r *http.Request, m *Member) {

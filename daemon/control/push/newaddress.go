@@ -47,17 +47,22 @@ type addressChecker struct {
 	text func() Text
 }
 
+// newAddressCheck is the result for a push none of whose new addresses is known to be in use.
+type newAddressCheck struct {
+	unused   []string // those for which any later reply from another host is a duplicate IP, sorted
+	unprobed int      // how many no node has probed, although the configuration allows probes
+}
+
 // checkNewAddresses has the nodes probe the addresses that a push adds, and returns an error if
-// another host has one. Otherwise it returns those for which any later reply from another host is a
-// duplicate IP, sorted. Nodes up to capability 8 may lack the route, and then probe nothing. With
+// another host has one. Nodes up to capability 8 may lack the route, and then probe nothing. With
 // force, no node probes.
-func (k *addressChecker) checkNewAddresses(ctx context.Context, routers []effects.Router, force bool) (unused []string, err error) {
+func (k *addressChecker) checkNewAddresses(ctx context.Context, routers []effects.Router, force bool) (out newAddressCheck, err error) {
 	if force {
-		return nil, nil
+		return out, nil
 	}
 	meshConf := cmp.Or(k.text().Mesh, &config.Mesh{})
 	if err := k.checkHostAddresses(ctx, routers, meshConf); err != nil {
-		return nil, err
+		return out, err
 	}
 	requests := usageRequests(routers, gossipedAddresses(k.view()), meshConf)
 	names := slices.Sorted(maps.Keys(requests))
@@ -93,18 +98,35 @@ func (k *addressChecker) checkNewAddresses(ctx context.Context, routers []effect
 		}
 		for _, x := range reply.Used {
 			if !local[x.Prefix.Addr()] {
-				return nil, x.refusal(names[n])
+				return out, x.refusal(names[n])
 			}
 		}
 		for _, a := range requests[names[n]].Addresses {
 			isShared := slices.ContainsFunc(replies, func(r *usageReply) bool { return r != nil && r.mayBeShared(a.Prefix.Addr()) })
 			if !isShared && !local[a.Prefix.Addr()] && !a.NoProbe {
-				unused = append(unused, a.Prefix.Addr().String())
+				out.unused = append(out.unused, a.Prefix.Addr().String())
 			}
 		}
 	}
-	slices.Sort(unused)
-	return slices.Compact(unused), nil
+	slices.Sort(out.unused)
+	out.unused = slices.Compact(out.unused)
+	out.unprobed = countUnprobed(requests, replies, local)
+	return out, nil
+}
+
+// countUnprobed returns how many of the requested addresses no node has probed. local are those of the members.
+func countUnprobed(requests map[string]*usageRequest, replies []*usageReply, local map[netip.Addr]bool) int {
+	unprobed := map[netip.Addr]bool{}
+	for _, q := range requests {
+		for _, a := range q.Addresses {
+			address := a.Prefix.Addr()
+			isProbed := slices.ContainsFunc(replies, func(r *usageReply) bool { return r.hasProbed(address) })
+			if !isProbed && !local[address] && !a.NoProbe {
+				unprobed[address] = true
+			}
+		}
+	}
+	return len(unprobed)
 }
 
 // subject names the address in a message.

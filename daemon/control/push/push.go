@@ -105,10 +105,11 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	if verdict.Refusal != "" && !want.Options.Force {
 		return out, errors.New(verdict.Refusal)
 	}
-	unused, err := c.addresses.checkNewAddresses(ctx, routers, want.Options.Force)
+	probed, err := c.addresses.checkNewAddresses(ctx, routers, want.Options.Force)
 	if err != nil {
 		return out, err
 	}
+	out.Unprobed = probed.unprobed
 	if err := c.ensureLeader(ctx); err != nil {
 		return out, err
 	}
@@ -141,7 +142,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 		onLAN = c.prober.answered(ctx, seen, true)
 	}
 	push.Before = rollout.Before(seen, onLAN)
-	push.Before.Unused = unused
+	push.Before.Unused = probed.unused
 	push.Verifies = push.Verifies && len(push.Before.Held) > 0
 	eachRenamedCheck(routers, push.Before.Rename)
 	out.Steps, out.Moves = order.Steps, moves

@@ -39,6 +39,17 @@ type usageReply struct {
 	Shared bool `json:"shared,omitempty"`
 	// Silent are the addresses whose probe got no reply. Nodes before capability 10 list none.
 	Silent []netip.Addr `json:"silent,omitempty"`
+	// Replied are the addresses whose probe got a reply. Nodes up to capability 13 may list none.
+	Replied []netip.Addr `json:"replied,omitempty"`
+}
+
+// hasProbed reports whether the node has a result for an address. r is nil if the node did not reply.
+func (r *usageReply) hasProbed(a netip.Addr) bool {
+	if r == nil {
+		return false
+	}
+	isUnlisted := r.Shared && len(r.Replied) == 0
+	return isUnlisted || slices.Contains(r.Silent, a) || slices.Contains(r.Replied, a)
 }
 
 // mayBeShared reports whether a later reply for an address may be harmless.
@@ -96,7 +107,9 @@ func (d *duplicateDetector) usage(ctx context.Context, q *usageRequest) *usageRe
 			d.log.Debug("cannot probe a new address", "iface", x.Dev, "address", x.Prefix.Addr(), "err", err)
 			continue
 		}
-		if !result.Replied() {
+		if result.Replied() {
+			reply.Replied = append(reply.Replied, x.Prefix.Addr())
+		} else {
 			reply.Silent = append(reply.Silent, x.Prefix.Addr())
 		}
 		for mac := range result.MACs {

@@ -45,9 +45,11 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	case verdict.Refusal != "" && !want.Options.Force:
 		out.Blocked = verdict.Refusal
 	case !slices.ContainsFunc(out.Checks, func(x client.ConfigCheck) bool { return x.Refuses() }):
-		if _, err := c.addresses.checkNewAddresses(ctx, routers, want.Options.Force); err != nil {
+		probed, err := c.addresses.checkNewAddresses(ctx, routers, want.Options.Force)
+		if err != nil {
 			out.Blocked = err.Error()
 		}
+		out.Unprobed = probed.unprobed
 	}
 	if len(takers(out.Checks)) > 0 {
 		order, moves := c.schedule(ctx, routers, out.Checks, want.Options.Now || verdict.Together)

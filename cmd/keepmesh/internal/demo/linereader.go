@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"os/signal"
@@ -105,6 +106,9 @@ func (e *editor) read(ctx context.Context) (string, error) {
 		case <-ctx.Done():
 			return "", ctx.Err()
 		case result := <-done:
+			if errors.Is(result.err, term.ErrPasteIndicator) { // the whole line was pasted
+				return result.line, nil
+			}
 			return result.line, result.err
 		case change := <-changes:
 			_ = e.setUp(fd, *usual) // the pending read reports a lost terminal
@@ -128,7 +132,8 @@ func (e *editor) setUp(fd int, mode unix.Termios) error {
 	return unix.IoctlSetTermios(fd, unix.TCSETS, &mode)
 }
 
-// keyboard reads one byte at a time, so that the next line is left for a command that asks a question.
+// keyboard reads one byte at a time, so that the next line is left for a command that asks a question. An
+// unfinished escape sequence of over 256 bytes fills the editor's buffer, which then spins until Ctrl-C.
 type keyboard struct {
 	file *os.File
 	// typedAhead counts the unread bytes that arrived in the usual mode, in which the kernel stores Ctrl-D as NUL.

@@ -35,7 +35,7 @@ func TestPromptHasEditingAndHistory(t *testing.T) {
 	usual, e := mode(), newEditor(program, io.Discard)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	for _, step := range [][2]string{{"cut l1" + left + "b\r", "cut lb1"}, {"\r", ""}, {up + "\r", "cut lb1"}} {
+	for _, step := range [][2]string{{"cut l1" + left + "b\r", "cut lb1"}, {"\r", ""}, {up + "\r", "cut lb1"}, {"\x1b[200~status\r", "status"}, {"\x1b[201~help\r", "help"}} {
 		script.Must(user.WriteString(step[0]))
 		if line, err := e.read(ctx); line != step[1] || err != nil || mode() != usual {
 			t.Fatalf("%q: got %q, %v, and the mode %+v", step[0], line, err, mode())
