@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/confmerge"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // planResult is the output of a plan with --json.
