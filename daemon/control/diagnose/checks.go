@@ -202,7 +202,11 @@ func (v *view) term(tracker string) ipc.Term {
 // failure describes how a check fails, as in ` (exit 7, 2 of 2; "connection refused")`.
 func (v *view) failure(tracker string) string {
 	text := v.term(tracker).Cause
-	if check := v.inst.Check(tracker); check != nil && check.Output != "" {
+	check := v.inst.Check(tracker)
+	if check != nil && check.Reverse && text != "" {
+		text += ", which is a failure with reverse"
+	}
+	if check != nil && check.Output != "" {
 		text += `; "` + check.Output + `"`
 	}
 	return phrase.Either(text == "", "", " ("+text+")")

@@ -246,7 +246,8 @@ func (r *router) shortcomings(v *view) (list []shortcoming) {
 		add(obstacle{reason: reasoncode.BalancerTrouble, node: name, one: "a virtual server would not work on " + nodeMark + " (" + balancing.Reason + ")"}, false)
 	}
 	if v.flaw(reasoncode.TrafficDropped) != nil {
-		add(trafficDropped(v), holder != nil && holder.flaw(reasoncode.TrafficDropped) != nil)
+		// A foreign holder does not report its flaws, and usually has the same file.
+		add(trafficDropped(v), r.foreign != "" || (holder != nil && holder.flaw(reasoncode.TrafficDropped) != nil))
 	}
 	// The last two pass by themselves, so they must not hide a fault.
 	if left := startupDelay(v.node); left > 0 {
