@@ -226,6 +226,22 @@ func (s *Server) followOthers(ctx context.Context, q eventQuery, progress *clust
 	}
 }
 
+// forNode returns the parameters with which another node is asked for its events.
+func (q *eventQuery) forNode(name string) url.Values {
+	v := url.Values{"after": {strconv.FormatUint(q.after.of(name), 10)}, "from": {q.from.Format(time.RFC3339Nano)}}
+	if q.follow {
+		v.Set("follow", "1")
+	}
+	if q.kind != "" {
+		v.Set("kind", q.kind)
+	}
+	// No release accepts a negative age, so a future time is read on the other node's clock.
+	if age := time.Since(q.from); !q.from.IsZero() && age >= 0 {
+		v.Set("age", age.String())
+	}
+	return v
+}
+
 // nodeEvents reads the events of another node and converts their times to this node's clock.
 func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q eventQuery, emit func(events.Event) error) (err error) {
 	defer func() {
@@ -234,17 +250,7 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 		}
 	}()
 	addr := n.Addr.String()
-	v := url.Values{"after": {strconv.FormatUint(q.after.of(n.Name), 10)}, "from": {q.from.Format(time.RFC3339Nano)}}
-	if q.follow {
-		v.Set("follow", "1")
-	}
-	if q.kind != "" {
-		v.Set("kind", q.kind)
-	}
-	if !q.from.IsZero() {
-		v.Set("age", max(time.Since(q.from), 0).String())
-	}
-	req, err := host.NewRequest(ctx, addr, "/v1/events?"+v.Encode(), nil)
+	req, err := host.NewRequest(ctx, addr, "/v1/events?"+q.forNode(n.Name).Encode(), nil)
 	if err != nil {
 		return err
 	}
