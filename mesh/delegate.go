@@ -108,7 +108,8 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 			return fmt.Errorf("%s (%s) has left, and was removed", addrOf(n), a.uuid)
 		}
 		err := fmt.Errorf("node %s (%s, %s) was removed from the cluster; run `keepmesh cluster reset` on it to let it join as a new member", a.name, addrOf(n), a.uuid)
-		return d.rejectLocked(err, addrOf(n), a.uuid)
+		d.quiet.Log(d.log, slog.LevelWarn, err.Error(), "node refused", logalarm.Removed(addrOf(n), a.uuid), "reason", err.Error())
+		return err
 	}
 	if d.cfg.Superseded(a.uuid, a.Term) {
 		return d.rejectLocked(fmt.Errorf("%s is an outdated copy of node %s, which now runs elsewhere", addrOf(n), a.name), addrOf(n))

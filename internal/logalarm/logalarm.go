@@ -30,6 +30,7 @@ type Rejection struct {
 	UUIDs []string       // the identities that are in conflict
 
 	IsOtherCluster bool // the node has another cluster name
+	IsRemoved      bool // the node was removed from this cluster
 }
 
 // HasOtherKey reports whether the node was rejected for its key, before it could name its port.
@@ -54,6 +55,11 @@ func Tracked() slog.Attr { return Mark{Tracked: true}.attr() }
 // Rejected marks the warning that the node at addr was not admitted.
 func Rejected(addr netip.AddrPort, uuids ...string) slog.Attr {
 	return Mark{Raise: true, Rejection: &Rejection{Addr: addr, UUIDs: uuids}}.attr()
+}
+
+// Removed marks the warning that the node at addr was not admitted because it has been removed.
+func Removed(addr netip.AddrPort, uuid string) slog.Attr {
+	return Mark{Raise: true, Rejection: &Rejection{Addr: addr, UUIDs: []string{uuid}, IsRemoved: true}}.attr()
 }
 
 // OtherCluster marks the warning that the node at addr was not admitted because of its cluster name.

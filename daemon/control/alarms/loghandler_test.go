@@ -68,6 +68,7 @@ func TestOnlyConflictsAmongMembersAreAwaited(t *testing.T) {
 	}{
 		{"another cluster", logalarm.OtherCluster(netip.MustParseAddrPort("10.0.0.9:0")), 0, 0},
 		{"another key", logalarm.Rejected(netip.MustParseAddrPort("10.0.0.9:0")), 0, 0},
+		{"a removed node", logalarm.Removed(netip.MustParseAddrPort("10.0.0.9:7946"), "uuid"), 0, 0},
 		{"a name that is taken", logalarm.Rejected(netip.MustParseAddrPort("10.0.0.9:7946"), "uuid"), 1, 1},
 	} {
 		a := NewSet()
