@@ -43,8 +43,8 @@ func (s *preemptionService) service() host.Service {
 // report may run on any goroutine.
 func (s *preemptionService) report(n *status.Node) {
 	if t := s.p.active.Load(); t != nil && len(t.NewErrors) > 0 {
-		text := fmt.Sprintf("cannot run version %d as written, so it holds the affected addresses only as a last resort; "+
-			"fix the error on this node, which then reloads by itself", t.Version)
+		text := fmt.Sprintf("cannot run version %d as written, so it holds the affected addresses only as a last resort. "+
+			"Correct the version with `keepmesh config edit`, or install the script or user that the host lacks", t.Version)
 		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfConfig, text))
 	}
 }

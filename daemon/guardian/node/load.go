@@ -1,7 +1,9 @@
 package node
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"slices"
 	"strings"
@@ -131,6 +133,9 @@ func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
 	}
 	l.report(problems)
 	if c == nil {
+		if _, err := in.text.Source.Read(in.text.Source.Main()); errors.Is(err, fs.ErrNotExist) {
+			return nil, missingFileError(in.text.Name)
+		}
 		if config.KeepalivedCode(problems) == ExitNoConfig {
 			return nil, fmt.Errorf("%s cannot be used (%s): %w", in.text.Name, first(problems), ErrNoConfig)
 		}

@@ -72,6 +72,12 @@ type configError struct{ error }
 func (configError) Is(target error) bool { return target == ErrConfig }
 func (e configError) Unwrap() error      { return e.error }
 
+// missingFileError is an ErrNoConfig for the file with this name.
+type missingFileError string
+
+func (e missingFileError) Error() string      { return string(e) + " does not exist" }
+func (missingFileError) Is(target error) bool { return target == ErrNoConfig }
+
 func misconfigured(format string, args ...any) error { return configError{fmt.Errorf(format, args...)} }
 
 // ExitCode returns keepalived's exit code for an error from Run.

@@ -157,7 +157,7 @@ func TestMissingInterfaceMayComeLater(t *testing.T) {
 func TestMissingFileIsNamed(t *testing.T) {
 	l := loaderFor(t, "", "")
 	l.opt.ConfigFile += ".gone"
-	if _, err := l.load(nil); !errors.Is(err, ErrNoConfig) || !strings.Contains(err.Error(), ".gone") {
+	if _, err := l.load(nil); !errors.Is(err, ErrNoConfig) || strings.Count(err.Error(), ".gone") != 1 {
 		t.Errorf("%v", err)
 	}
 }
