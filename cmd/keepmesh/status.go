@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
 // requestTimeout bounds a question to the daemon.
@@ -54,7 +55,7 @@ func statusCommand() *cobra.Command {
 		defer cancel()
 		s, err := readStatus(ctx, daemon(cmd))
 		if err != nil && check {
-			return exitError{code: 3, text: withRemedy(err).Error()}
+			return checkFailed(cmd, err)
 		}
 		err = answer(cmd, s, err, statusText(cmd, &s))
 		if code := s.Code(); check && code != 0 && err == nil {
@@ -63,6 +64,18 @@ func statusCommand() *cobra.Command {
 		return err
 	}
 	return cmd
+}
+
+// checkFailed reports that --check has no status. The reason goes to standard output, because NRPE drops
+// standard error. With --json that output stays empty.
+func checkFailed(cmd *cobra.Command, err error) error {
+	const unknown = 3
+	reason := withRemedy(err).Error()
+	if inJSON(cmd) {
+		return exitError{code: unknown, text: reason}
+	}
+	fmt.Fprintln(cmd.OutOrStdout(), "Status unknown: "+termtext.Line(reason))
+	return exitError{code: unknown}
 }
 
 // statusText returns the function that prints a status in the form that suits the command's output.
