@@ -60,7 +60,8 @@ func (s *metricsService) routes(mux *http.ServeMux) {
 		in := &metrics.Input{
 			Version: s.p.version, Node: node, LVS: s.lvs.Status(ctx), Reloads: int(s.p.reloads.Load()),
 			Refusals: int(s.p.refusals.Load()), Started: s.p.started, Events: s.p.eventLog.Kinds(), Mails: s.mail.Stats(),
-			APIRejections: s.api.Rejections(), Processes: s.processes(), Goroutines: runtime.NumGoroutine(),
+			IsReloadRefused: s.p.isReloadRefused(),
+			APIRejections:   s.api.Rejections(), Processes: s.processes(), Goroutines: runtime.NumGoroutine(),
 			Cluster: s.clusterStatus(ctx), // last, since it may have to wait for another node
 		}
 		if m := s.p.mesh(); m != nil {

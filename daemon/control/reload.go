@@ -64,6 +64,13 @@ func withoutRefusedMesh(list []ipc.ConfigError) []ipc.ConfigError {
 // currentErrors lists how the active configuration falls short of the file.
 func (r *reloading) currentErrors() []ipc.ConfigError { return configErrors(r.outcome.Load()) }
 
+// isReloadRefused reports whether the last reload was refused, in whole or in part. The errors of a start
+// are not.
+func (p *process) isReloadRefused() bool {
+	m := p.reloading.outcome.Load()
+	return m != nil && (m.Err != "" || (len(m.Mistakes) > 0 && p.refusals.Load() > 0))
+}
+
 func errorTexts(list []ipc.ConfigError) []string {
 	texts := make([]string, len(list))
 	for n, e := range list {

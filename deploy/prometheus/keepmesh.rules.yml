@@ -1,12 +1,21 @@
 # Alert rules for keepmesh. Scrape every node (see docs/metrics.md).
 # Give each cluster its own job, because different clusters often use the same instance names.
-# KeepmeshNodeSilent expects job names that start with "keepmesh". Raise the `for` times as you like.
+# KeepmeshAllNodesSilent and KeepmeshNodeSilent expect job names that start with "keepmesh".
+# A rule that reads ALERTS stays silent if an earlier one reports the same incident, so keep the order.
+# Raise the `for` times as you like.
 # The `for` of KeepmeshNobodyHolds and KeepmeshTwoHolders must exceed the scrape interval plus its timeout.
 # Otherwise a clean move can fire them, because the nodes are scraped at different times.
 # Test with: promtool test rules keepmesh.test.yml
 groups:
   - name: keepmesh
     rules:
+      - alert: KeepmeshAllNodesSilent
+        expr: max by (job) (up{job=~"keepmesh.*"}) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} replies"
+          description: "It is unknown whether a host serves the addresses. Check the hosts, their daemons, and the path from Prometheus."
       - alert: KeepmeshNobodyHolds
         expr: sum by (job, vrrp_instance, family) (keepmesh_vrrp_instance_state{state="MASTER"}) == 0 unless on (job, vrrp_instance, family) (keepmesh_vrrp_instance_held == 1 or keepmesh_vrrp_instance_held_outside == 1)
         for: 10s
@@ -22,7 +31,7 @@ groups:
           summary: '{{ $value }} nodes hold {{ $labels.vrrp_instance }} at once{{ with query (printf "group by (address) (keepmesh_vrrp_instance_conflict{job=%q,vrrp_instance=%q,family=%q})" $labels.job $labels.vrrp_instance $labels.family) }}:{{ range sortByLabel "address" . }} {{ .Labels.address }}{{ end }}{{ end }}'
           description: 'These nodes are MASTER and do not hear each other: {{ range $n, $x := query (printf "keepmesh_vrrp_instance_state{job=%q,vrrp_instance=%q,family=%q,state=''MASTER''} == 1" $labels.job $labels.vrrp_instance $labels.family) | sortByLabel "instance" }}{{ if $n }}, {{ end }}{{ $x.Labels.instance }}{{ end }}. On any node, run: keepmesh explain {{ $labels.vrrp_instance }}'
       - alert: KeepmeshAddressConflict
-        expr: max by (job, vrrp_instance, family, address) (keepmesh_vrrp_instance_conflict) > 0
+        expr: max by (job, vrrp_instance, family, address) (keepmesh_vrrp_instance_conflict) > 0 unless on (job, vrrp_instance, family) ALERTS{alertname="KeepmeshTwoHolders"}
         for: 10s
         labels: {severity: critical}
         annotations:
@@ -62,7 +71,12 @@ groups:
           summary: '{{ $labels.instance }} sends adverts late{{ with query (printf "group by (address) (keepmesh_vrrp_instance_conflict{job=%q,instance=%q} and on (vrrp_instance, family) keepmesh_vrrp_instance_state{job=%q,instance=%q,state=''MASTER''} == 1)" $labels.job $labels.instance $labels.job $labels.instance) }}, and holds{{ range sortByLabel "address" . }} {{ .Labels.address }}{{ end }}{{ end }}'
           description: "The machine is overloaded or paused. A holder that misses three adverts is replaced. Check its load, steal time and vrrp_rt_priority."
       - alert: KeepmeshReloadRefused
-        expr: increase(keepmesh_config_reloads_refused_total[15m]) > 0
+        # The second part is for nodes of a release without the first metric.
+        expr: >-
+          keepmesh_config_last_reload_refused == 1
+          or (increase(keepmesh_config_reloads_refused_total[15m]) > 0
+          and on (job, instance) keepmesh_alarms_by_kind{kind=~"reload|edit"} > 0
+          unless on (job, instance) keepmesh_config_last_reload_refused)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refused a reload"
@@ -91,7 +105,13 @@ groups:
         annotations:
           summary: "The real server {{ $labels.real_server }} of {{ $labels.virtual_server }} is down"
           description: "To see the reason, run on any node: keepmesh status"
-      # The remaining rules stay silent if an earlier one reports the same incident, so keep their order.
+      # Uncomment this rule to be told of each failover, including the planned ones.
+      # - alert: KeepmeshFailover
+      #   expr: increase(keepmesh_vrrp_instance_became_master_total[5m]) > 0
+      #   labels: {severity: info}
+      #   annotations:
+      #     summary: "{{ $labels.instance }} has taken over {{ $labels.vrrp_instance }}"
+      #     description: "To see the cause, run: keepmesh events {{ $labels.vrrp_instance }} --since 10m"
       - alert: KeepmeshNotServed
         expr: >-
           max by (job, reason) (keepmesh_service_cause{state="not_served",reason=~"check_failed|traffic_dropped"}
@@ -106,21 +126,24 @@ groups:
         expr: >-
           max by (job, reason) (keepmesh_service_cause{state="no_spare",reason!~"in_maintenance|no_backup|node_starting|check_failed|instance_fault|too_few_votes"}
           or (keepmesh_service_cause{state="no_spare",reason=~"check_failed|instance_fault"} unless on (job) ALERTS{alertname="KeepmeshFault"})
-          or (keepmesh_service_cause{state="no_spare",reason="too_few_votes"} unless on (job) ALERTS{alertname="KeepmeshQuorumWithTwoVoters"}))
+          or (keepmesh_service_cause{state="no_spare",reason="too_few_votes"} unless on (job) ALERTS{alertname="KeepmeshQuorumWithTwoVoters"}
+          unless on (job) keepmesh_service_cause{state="no_spare",reason="node_down"}))
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }} is served without a spare ({{ $labels.reason }}){{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}'
+          summary: '{{ $labels.job }} is served without a spare ({{ $labels.reason }}){{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}{{ range query (printf "keepmesh_mesh_quorum{job=%q} == 0 and on (job) keepmesh_mesh_quorum == 1" $labels.job) | sortByLabel "instance" }}; {{ .Labels.instance }} is cut off{{ end }}'
           description: "One more failure ends the service. On any node, run: keepmesh status"
       - alert: KeepmeshNodeSilent
-        expr: up{job=~"keepmesh.*"} == 0 unless on (job) ALERTS{alertname="KeepmeshNoSpare",reason="node_down"}
+        expr: up{job=~"keepmesh.*"} == 0 unless on (job) (ALERTS{alertname="KeepmeshNoSpare",reason="node_down"} or ALERTS{alertname="KeepmeshAllNodesSilent"})
         for: 30s
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
           description: "It is powered off or disconnected, or its daemon is not running. On another node, run: keepmesh status"
       - alert: KeepmeshNoQuorum
-        expr: keepmesh_mesh_quorum == 0 unless keepmesh_mesh_voters == 2
+        expr: >-
+          keepmesh_mesh_quorum == 0 unless keepmesh_mesh_voters == 2
+          unless on (job) (ALERTS{alertname="KeepmeshNoSpare",reason="node_down"} and on (job) keepmesh_mesh_quorum == 1)
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -29,14 +29,7 @@ tests:
       - {series: 'keepmesh_vrrp_instance_conflict{vrrp_instance="VI_2",family="ipv4",address="10.0.0.200/24",instance="lb1"}', values: '0 0 1x12'}
       - {series: 'keepmesh_vrrp_instance_conflict{vrrp_instance="VI_2",family="ipv4",address="10.0.0.200/24",instance="lb2"}', values: '0 0 0 1x12'}
     alert_rule_test:
-      - {eval_time: 15s, alertname: KeepmeshAddressConflict, exp_alerts: []}
-      - eval_time: 30s
-        alertname: KeepmeshAddressConflict
-        exp_alerts:
-          - exp_labels: {severity: critical, vrrp_instance: VI_2, family: ipv4, address: 10.0.0.200/24}
-            exp_annotations:
-              summary: "More than one machine answers for 10.0.0.200/24 (VI_2)"
-              description: "Clients reach either machine at random. MASTER: lb1, lb2. On any node, keepmesh status names the other machine."
+      - {eval_time: 30s, alertname: KeepmeshAddressConflict, exp_alerts: []}
       - eval_time: 30s
         alertname: KeepmeshNobodyHolds
         exp_alerts:
@@ -71,6 +64,7 @@ tests:
     input_series:
       - {series: 'keepmesh_vrrp_instance_state{job="keepmesh-a",vrrp_instance="VI_1",family="ipv4",state="MASTER",instance="a1"}', values: '1x24'}
       - {series: 'keepmesh_vrrp_instance_state{job="keepmesh-b",vrrp_instance="VI_1",family="ipv4",state="MASTER",instance="b1"}', values: '1x24'}
+      - {series: 'up{job="keepmesh-b",instance="b1"}', values: '1x24'}
       - {series: 'up{job="keepmesh-b",instance="b2"}', values: '1 0x24'}
     alert_rule_test:
       - {eval_time: 1m, alertname: KeepmeshTwoHolders, exp_alerts: []}
@@ -97,7 +91,7 @@ tests:
   - name: refused reloads, alarms, flapping, quorum
     interval: 1m
     input_series:
-      - {series: 'keepmesh_config_reloads_refused_total{instance="lb1"}', values: '0 0 1 1 1 1'}
+      - {series: 'keepmesh_config_last_reload_refused{instance="lb1"}', values: '0 0 1 1 1 1'}
       - {series: 'keepmesh_events_total{instance="lb1",kind="ALARM"}', values: '0 0 1 1 1 1'}
       - {series: 'keepmesh_alarms{instance="lb2",severity="warning"}', values: '0x5'}
       - {series: 'keepmesh_alarms{instance="lb1",severity="warning"}', values: '0 0 1 1 1 1'}
@@ -143,6 +137,7 @@ tests:
   - name: the peer of a pair dies, which is one alert
     interval: 1m
     input_series:
+      - {series: 'up{job="keepmesh",instance="lb1"}', values: '1x21'}
       - {series: 'up{job="keepmesh",instance="lb2"}', values: '1 0x20'}
       - {series: 'keepmesh_service_cause{job="keepmesh",instance="lb1",state="no_spare",reason="node_down"}', values: '_ 1x20'}
       - {series: 'keepmesh_alarms{job="keepmesh",instance="lb1",severity="warning"}', values: '0 1x20'}
@@ -157,3 +152,60 @@ tests:
       - expr: count(count_over_time(ALERTS{alertstate="firing"}[20m]))
         eval_time: 20m
         exp_samples: [{labels: '{}', value: 1}]
+  - name: a duplicate IP
+    interval: 5s
+    input_series:
+      - {series: 'keepmesh_vrrp_instance_state{vrrp_instance="VI_1",family="ipv4",state="MASTER",instance="lb1"}', values: '1x12'}
+      - {series: 'keepmesh_vrrp_instance_conflict{vrrp_instance="VI_1",family="ipv4",address="10.0.0.100/24",instance="lb1"}', values: '0 0 1x12'}
+    alert_rule_test:
+      - {eval_time: 15s, alertname: KeepmeshAddressConflict, exp_alerts: []}
+      - eval_time: 30s
+        alertname: KeepmeshAddressConflict
+        exp_alerts:
+          - exp_labels: {severity: critical, vrrp_instance: VI_1, family: ipv4, address: 10.0.0.100/24}
+            exp_annotations:
+              summary: "More than one machine answers for 10.0.0.100/24 (VI_1)"
+              description: "Clients reach either machine at random. MASTER: lb1. On any node, keepmesh status names the other machine."
+  - name: no node replies, which is one alert
+    interval: 1m
+    input_series:
+      - {series: 'up{job="keepmesh",instance="lb1"}', values: '1 0x20'}
+      - {series: 'up{job="keepmesh",instance="lb2"}', values: '1 0x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: KeepmeshAllNodesSilent
+        exp_alerts: [{exp_labels: {severity: critical, job: keepmesh}, exp_annotations: {summary: "No node of keepmesh replies", description: "It is unknown whether a host serves the addresses. Check the hosts, their daemons, and the path from Prometheus."}}]
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: a fenced holder is cut off from the other nodes, which is one alert
+    interval: 1m
+    input_series:
+      - {series: 'keepmesh_service_cause{job="keepmesh",instance="lb1",state="no_spare",reason="too_few_votes"}', values: '_ 1x20'}
+      - {series: 'keepmesh_service_cause{job="keepmesh",instance="lb2",state="no_spare",reason="node_down"}', values: '_ 1x20'}
+      - {series: 'keepmesh_mesh_quorum{job="keepmesh",instance="lb1"}', values: '1 0x20'}
+      - {series: 'keepmesh_mesh_quorum{job="keepmesh",instance="lb2"}', values: '1x21'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: KeepmeshNoSpare
+        exp_alerts: [{exp_labels: {severity: warning, job: keepmesh, reason: node_down}, exp_annotations: {summary: "keepmesh is served without a spare (node_down); lb1 is cut off", description: "One more failure ends the service. On any node, run: keepmesh status"}}]
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: a refused reload is repaired; lb1 keeps another alarm of that kind, and lb2 has an earlier release
+    interval: 1m
+    input_series:
+      - {series: 'keepmesh_config_last_reload_refused{instance="lb1"}', values: '0 1 1 0x9'}
+      - {series: 'keepmesh_config_reloads_refused_total{instance="lb1"}', values: '0 1x11'}
+      - {series: 'keepmesh_alarms_by_kind{instance="lb1",kind="reload"}', values: '1x12'}
+      - {series: 'keepmesh_config_reloads_refused_total{instance="lb2"}', values: '0 1x11'}
+      - {series: 'keepmesh_alarms_by_kind{instance="lb2",kind="reload"}', values: '0 1 1 0x9'}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: KeepmeshReloadRefused, exp_alerts: []}
+      - {eval_time: 4m, alertname: KeepmeshReloadRefused, exp_alerts: []}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="KeepmeshReloadRefused"})
+        eval_time: 2m
+        exp_samples: [{labels: '{}', value: 2}]

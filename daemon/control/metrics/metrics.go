@@ -31,8 +31,10 @@ type Input struct {
 	Reloads int
 	// Refusals counts the refused reloads.
 	Refusals int
-	Started  time.Time         // start time of the control process
-	Events   map[string]uint64 // counts by kind, since Started
+	// IsReloadRefused means that the last reload was refused, in whole or in part.
+	IsReloadRefused bool
+	Started         time.Time         // start time of the control process
+	Events          map[string]uint64 // counts by kind, since Started
 	// APIRejections counts the requests that http_listen has rejected since Started, by reason.
 	APIRejections map[string]uint64
 	Mails         mail.Stats // since Started

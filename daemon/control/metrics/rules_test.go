@@ -117,7 +117,7 @@ func TestRulesFireForTheirFaults(t *testing.T) {
 			file += "          - {labels: '{alertname=\"" + name + "\"}', value: 1}\n"
 		}
 	}
-	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(list), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^ +- alert: (\w+)`).FindAllStringSubmatch(string(list), -1) {
 		if !fired[m[1]] {
 			t.Errorf("no fault fires %s: add one", m[1])
 		}
@@ -192,7 +192,7 @@ var faults = []struct {
 		nodes[0].Live, nodes[0].Instances[0].State = false, "BACKUP"
 		silence(nodes)
 	}, []string{"KeepmeshNobodyHolds", "KeepmeshNodeSilent"}},
-	{"two holders", func(nodes []status.Node, _ []Input) { nodes[1].Instances[0].State = "MASTER" }, []string{"KeepmeshAddressConflict", "KeepmeshTwoHolders"}},
+	{"two holders", func(nodes []status.Node, _ []Input) { nodes[1].Instances[0].State = "MASTER" }, []string{"KeepmeshTwoHolders"}},
 	{"duplicate IP", func(nodes []status.Node, _ []Input) {
 		nodes[1].Strangers = []status.Stranger{{Address: "10.0.0.100", MAC: "02:00:00:00:00:77", Instance: "VI_1", First: nodes[1].AsOf, Last: nodes[1].AsOf}}
 	}, []string{"KeepmeshAddressConflict"}},
@@ -244,7 +244,13 @@ var faults = []struct {
 	}, []string{"KeepmeshNobodyHolds", "KeepmeshProcessDoesNotAnswer"}},
 	{"only Prometheus cannot reach the holder", func(_ []status.Node, in []Input) { in[0].Version = "" }, []string{"KeepmeshNodeSilent"}},
 	{"a machine is overloaded", func(nodes []status.Node, _ []Input) { nodes[0].LateTimers = 5 }, []string{"KeepmeshLateTimers"}},
-	{"a file is refused", func(_ []status.Node, in []Input) { in[0].Refusals = 1 }, []string{"KeepmeshReloadRefused"}},
+	{"a file is refused", func(_ []status.Node, in []Input) { in[0].IsReloadRefused = true }, []string{"KeepmeshReloadRefused"}},
+	{"a refused file is repaired", func(_ []status.Node, in []Input) { in[0].Refusals = 1 }, nil},
+	{"all nodes are dead", func(nodes []status.Node, _ []Input) {
+		for n := range nodes {
+			nodes[n].Live = false
+		}
+	}, []string{"KeepmeshAllNodesSilent"}},
 	{"something was wrong for a moment", func(_ []status.Node, in []Input) { in[0].Events["ALARM"]++ }, []string{"KeepmeshAlarm"}},
 	{"a voter is away", func(_ []status.Node, in []Input) { in[0].Quorum.FailureTolerance = 0 }, []string{"KeepmeshNoSpareVoter"}},
 	{"quorum has two voters", func(nodes []status.Node, in []Input) {

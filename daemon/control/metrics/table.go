@@ -33,6 +33,7 @@ var table = []metric{
 	}},
 	one("keepmesh_config_reloads_total", counter, "Configurations applied since startup, not counting the first.", func(in *Input) float64 { return float64(in.Reloads) }),
 	one("keepmesh_config_reloads_refused_total", counter, "Reloads refused since startup, in whole or in part.", func(in *Input) float64 { return float64(in.Refusals) }),
+	one("keepmesh_config_last_reload_refused", gauge, "1 from a reload that was refused, in whole or in part, until one succeeds.", func(in *Input) float64 { return yes(in.IsReloadRefused) }),
 	{"keepmesh_api_rejections_total", counter, "Requests that http_listen has rejected since startup. The reason is invalid_token, insufficient_right or unknown_host.", []string{"reason"}, func(in *Input, emit emitter) {
 		for _, reason := range slices.Sorted(maps.Keys(in.APIRejections)) {
 			emit(float64(in.APIRejections[reason]), reason)
