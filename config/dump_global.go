@@ -54,7 +54,7 @@ func (d *dumper) global(g *Global) {
 	d.garp("vrrp_", &g.GARP, &GARP{LowerPrioDelay: g.GARP.MasterDelay, LowerPrioRepeat: g.GARP.MasterRepeat}, time.Second)
 	d.some("vrrp_min_garp", // last, because it changes the settings above
 		"vrrp_garp_interval", "vrrp_gna_interval", "vrrp_down_timer_adverts", "vrrp_startup_delay", "vrrp_delay_after_boot",
-		"gate_on_stall", "gate_interfaces", "lost_address", "end_connections", "keep_connections", "spread_weight", "vrrp_strict", "vrrp_skip_check_adv_addr")
+		"gate_on_stall", "gate_interfaces", "metrics_listen", "lost_address", "end_connections", "keep_connections", "spread_weight", "vrrp_strict", "vrrp_skip_check_adv_addr")
 	d.put("vrrp_lower_prio_no_advert", "vrrp_higher_prio_send_advert")
 	d.some("vrrp_owner_ignore_adverts")
 	d.differs("v3_checksum_as_v2", g.V3ChecksumAsV2, false)

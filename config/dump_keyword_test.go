@@ -40,7 +40,7 @@ func TestEachValueIsWritten(t *testing.T) {
 			text = strings.Replace(text, "interface eth0\n", "", 1)
 		}
 		words := strings.FieldsFunc(k.Args, func(r rune) bool { return strings.ContainsRune("| []", r) })
-		for _, value := range slices.Concat(probes, words, []string{"224.0.0.99", "ff02::99", "caseless", "/ca.pem", "200", strings.Repeat("0a", 16)}) {
+		for _, value := range slices.Concat(probes, words, []string{"224.0.0.99", "0.0.0.0:7981", "ff02::99", "caseless", "/ca.pem", "200", strings.Repeat("0a", 16)}) {
 			if written[k] {
 				break
 			}

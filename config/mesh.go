@@ -302,6 +302,17 @@ func (m *Mesh) taken(at netip.AddrPort) string {
 	return ""
 }
 
+// PortUser names the listener of mesh.conf, other than metrics_listen, that needs the port. It returns ""
+// if there is none.
+func (m *Mesh) PortUser(at netip.AddrPort) string {
+	for _, p := range m.Probes {
+		if overlap(at, p.Listen) {
+			return "probe_listen"
+		}
+	}
+	return m.taken(at)
+}
+
 // overlap reports whether two listeners cannot both be opened.
 func overlap(a, b netip.AddrPort) bool {
 	return a.Port() == b.Port() && (a.Addr().IsUnspecified() || b.Addr().IsUnspecified() || a.Addr() == b.Addr())

@@ -183,8 +183,10 @@ type Global struct {
 	GateOnStall        string // "", on or off
 	// GateInterfaces are shell patterns that limit the gate to some interfaces; empty means all.
 	GateInterfaces []string
-	Sharing        Sharing
-	SpreadWeight   *int // nil is 1
+	// MetricsListen is where the metrics are served, unless mesh.conf has a value. It is nil if it is not set.
+	MetricsListen *netip.AddrPort
+	Sharing       Sharing
+	SpreadWeight  *int // nil is 1
 }
 
 // FileMask returns the umask for new files and scripts. The default is keepalived's, which allows

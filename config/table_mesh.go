@@ -97,7 +97,7 @@ func meshKeywords() []Keyword {
 			Meaning: "A second listener that serves only [metrics](../metrics.md#scraping) and the health checks for load balancers, " +
 				"so that the page and the API can stay on loopback. It uses the certificate of `http_tls`, if there is one.",
 			Values:  "an address of this host and a port from 1; 0.0.0.0 needs another port than `http_listen`",
-			Default: "only `http_listen` serves metrics",
+			Default: "[metrics_listen](keywords.md#metrics_listen) of `global_defs`; without that, only `http_listen` serves metrics",
 			Example: "metrics_listen 0.0.0.0:7981",
 		}},
 		{Section: "mesh", Name: "http_hosts", Args: "NAME ...", set: meshHTTPHosts, Doc: &Doc{

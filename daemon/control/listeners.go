@@ -1,6 +1,8 @@
 package control
 
 import (
+	"fmt"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -34,30 +36,73 @@ func (s *socketService) prepare(o *host.Offer) (apply func(), err error) {
 	return func() { s.socket.Serve(s.api) }, err
 }
 
-// httpService serves the API, the metrics and the page at http_listen.
+// httpService serves the API, the metrics and the page at http_listen, and the metrics at metrics_listen.
 type httpService struct {
 	p        *process
 	api      *api.Server
-	listener *api.Listener               // nil without a mesh.conf
-	tlsFiles *facts.Set                  // of the certificate that the listener uses
-	valid    atomic.Pointer[config.Mesh] // the last mesh.conf without a fault
+	listener *api.Listener                       // nil without a mesh.conf
+	tlsFiles *facts.Set                          // of the certificate that the listener uses
+	valid    atomic.Pointer[config.Mesh]         // the last mesh.conf without a fault
+	metrics  atomic.Pointer[api.MetricsListener] // nil without a metrics_listen
 }
 
 func (s *httpService) service() host.Service {
 	return host.Service{
 		Name: "http_listen", HandOver: host.Rebuilt, Resolved: func(r *restart.Resolved) { r.HTTPTLS = s.tlsFiles.Record() },
-		Apply: s.apply, Stop: func() { s.listener.Close() }, Report: s.report,
+		Apply: s.apply, Stop: s.stop, Report: s.report,
 	}
 }
 
+func (s *httpService) stop() {
+	s.metrics.Load().Close()
+	s.listener.Close()
+}
+
 func (s *httpService) report(n *status.Node) {
+	if err := s.metrics.Load().Err(); err != nil {
+		n.Alarms = append(n.Alarms, metricsAlarm(err))
+	}
 	if cfg, m := s.valid.Load(), s.p.mesh(); cfg != nil && m != nil {
 		n.Page = api.PageURL(cfg, m.Addr())
 	}
 }
 
-// apply starts, moves or stops the listener at http_listen, and rereads its certificate.
+func metricsAlarm(err error) status.Alarm {
+	a := status.NewAlarm(status.OfMetrics, fmt.Sprintf("metrics_listen cannot be opened (%v). Free the port, or change metrics_listen and reload", err))
+	a.Subject = "metrics_listen"
+	return a
+}
+
+// apply starts, moves or stops both listeners. Either may get the other's previous port.
 func (s *httpService) apply(o *host.Offer) {
+	at := s.metricsAddress(o)
+	keepsListener := s.listener == nil || s.listener.Serves(o.Config.Mesh)
+	if !keepsListener || !at.IsValid() {
+		s.metrics.Swap(nil).Close()
+	}
+	s.applyMesh(o)
+	if at.IsValid() && !s.metrics.Load().Serves(at, s.listener) {
+		s.metrics.Load().Close()
+		s.metrics.Store(s.api.ListenForMetrics(at, s.listener))
+	}
+}
+
+// metricsAddress returns where to serve the metrics, or the zero value. A port of mesh.conf is left to its
+// user, which may not have bound it yet, and raises an alarm.
+func (s *httpService) metricsAddress(o *host.Offer) netip.AddrPort {
+	const condition = "metrics_listen"
+	at, mesh := o.Config.Metrics, o.Config.Mesh
+	if at.IsValid() && mesh != nil && mesh.PortUser(at) != "" {
+		s.p.alarms.Raise(condition, status.NewAlarm(status.OfMetrics,
+			fmt.Sprintf("metrics_listen %s is closed, because %s uses that port. Choose another port and reload", at, mesh.PortUser(at))))
+		return netip.AddrPort{}
+	}
+	s.p.alarms.Clear(condition)
+	return at
+}
+
+// applyMesh starts, moves or stops the listener at http_listen, and rereads its certificate.
+func (s *httpService) applyMesh(o *host.Offer) {
 	cfg := o.Config.Mesh
 	if s.listener != nil && !s.listener.Serves(cfg) {
 		s.listener.Close()

@@ -291,6 +291,7 @@ type Control struct {
 	Clouds      []Cloud
 	Connections Connections
 	SNMP        SNMP
+	Metrics     netip.AddrPort // the metrics_listen that applies to this node; invalid if there is none
 	DBus        DBus
 	LVS         LVS
 	Checker     config.Sched // checker_priority and related keywords

@@ -76,6 +76,7 @@ const (
 	OfSeed         = "seed"
 	OfBFD          = "bfd"
 	OfInterface    = "interface"
+	OfMetrics      = "metrics"
 	OfHolder       = "holder"
 	OfConflict     = "conflict"
 	OfPair         = "pair"
@@ -186,6 +187,10 @@ var AlarmKinds = []AlarmKind{
 	{
 		Name: OfInterface, Severity: Warning, IsOwn: true,
 		Meaning: "after a restart, the subnet in `interface` would not select the interface that is in use",
+	},
+	{
+		Name: OfMetrics, Severity: Warning, IsOwn: true, AllowsUpgrade: true,
+		Meaning: "the port of metrics_listen cannot be opened",
 	},
 	{
 		Name: OfHolder, Severity: Critical, Try: "keepmesh explain INSTANCE",

@@ -19,7 +19,7 @@ func Control(c *config.Config, mesh *config.Mesh, nodeID string) settings.Contro
 		ScriptUser: c.Global.ScriptUser, ScriptGroup: c.Global.ScriptGroup,
 		ScriptAllGroups: c.Global.SupplementaryGroups, ScriptKeepLinks: c.Global.UseSymlinkPaths, Mesh: mesh, Checker: c.Global.Checker,
 		Umask: c.Global.FileMask(), SaveDir: c.Global.ConfigSaveDir, StatesOnReload: c.Global.FIFOStatesOnReload, Mail: mail(c),
-		NotifyAlarm: command(c.Global.NotifyAlarm),
+		NotifyAlarm: command(c.Global.NotifyAlarm), Metrics: metricsAddress(c, mesh),
 		SNMP: settings.SNMP{
 			VRRP: c.Global.SNMPVRRP, Checker: c.Global.SNMPChecker, RFCv2: c.Global.SNMPRFCv2, RFCv3: c.Global.SNMPRFCv3,
 			Traps: c.Global.Traps, Socket: c.Global.SNMPSocket,
@@ -93,6 +93,17 @@ func Control(c *config.Config, mesh *config.Mesh, nodeID string) settings.Contro
 		})
 	}
 	return out
+}
+
+// metricsAddress returns the metrics_listen of mesh.conf, or else that of global_defs.
+func metricsAddress(c *config.Config, mesh *config.Mesh) netip.AddrPort {
+	switch {
+	case mesh != nil && mesh.MetricsListen.IsValid():
+		return mesh.MetricsListen
+	case c.Global.MetricsListen != nil:
+		return *c.Global.MetricsListen
+	}
+	return netip.AddrPort{}
 }
 
 func dbus(c *config.Config) settings.DBus {

@@ -28,7 +28,7 @@ func testMetricsListenerLimitsItsClients(t *testing.T) {
 	cfg := &config.Mesh{
 		DataDir: t.TempDir(), HTTPListen: netip.MustParseAddrPort("127.0.0.1:7980"), MetricsListen: netip.MustParseAddrPort("127.0.0.1:7981"),
 	}
-	defer newServer(new(fakeNode)).Listen(cfg, t.TempDir()).Close()
+	defer newServer(new(fakeNode)).ListenForMetrics(cfg.MetricsListen, nil).Close()
 	time.Sleep(time.Second)
 	send := func(text string) net.Conn {
 		conn, err := sockets.Dial(t.Context(), new(net.Dialer), "tcp", cfg.MetricsListen.String())

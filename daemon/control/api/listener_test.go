@@ -42,13 +42,13 @@ func TestTokensComeFromTheConfiguredDataDir(t *testing.T) {
 	}
 	l := newServer(new(fakeNode)).Listen(cfg, t.TempDir())
 	defer l.Close()
-	if l.servers[0].IdleTimeout == 0 {
+	if l.server.IdleTimeout == 0 {
 		t.Error("idle connections never time out")
 	}
 	for token, want := range map[string]int{"": http.StatusUnauthorized, "0123456789abcdef": http.StatusOK} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://localhost/v1/vrids", nil)
 		r.Header.Set("Authorization", "Bearer "+token)
-		if l.servers[0].Handler.ServeHTTP(w, r); w.Code != want {
+		if l.server.Handler.ServeHTTP(w, r); w.Code != want {
 			t.Errorf("with the token %q: %d, %d expected", token, w.Code, want)
 		}
 	}

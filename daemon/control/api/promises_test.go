@@ -42,6 +42,7 @@ func TestAPIListenerLimitsItsClients(t *testing.T) {
 			DataDir: t.TempDir(), HTTPListen: netip.MustParseAddrPort("127.0.0.1:7980"), MetricsListen: netip.MustParseAddrPort("127.0.0.1:7981"),
 		}
 		defer newServer(new(fakeNode)).Listen(cfg, t.TempDir()).Close()
+		defer newServer(new(fakeNode)).ListenForMetrics(cfg.MetricsListen, nil).Close()
 		time.Sleep(time.Second)
 		send := func(to netip.AddrPort, headers string) net.Conn {
 			conn, err := sockets.Dial(t.Context(), new(net.Dialer), "tcp", to.String())

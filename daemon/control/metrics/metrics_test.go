@@ -158,7 +158,7 @@ func markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Metrics
 
-The daemon serves metrics at ` + "`/metrics`" + `, in the Prometheus text format. They are available on its Unix socket and, in a cluster, at the ` + "`http_listen`" + ` address of mesh.conf (127.0.0.1:7980 by default).
+The daemon serves metrics at ` + "`/metrics`" + `, in the Prometheus text format. They are available on its Unix socket, at ` + "`metrics_listen`" + ` and, in a cluster, at the ` + "`http_listen`" + ` address of mesh.conf (127.0.0.1:7980 by default).
 
 ` + "```sh" + `
 curl --unix-socket /run/keepmesh/api.sock http://localhost/metrics
@@ -169,7 +169,19 @@ Each ` + "`keepmesh_instance_*`" + ` metric is also exported as ` + "`keepmesh_v
 
 ## Scraping
 
-Each node exports only its own metrics, so scrape all of them. Add ` + "`metrics_listen 0.0.0.0:7981`" + ` to each mesh.conf, and reload. Other hosts then get the metrics and the health checks, while the page and the API stay on 127.0.0.1:7980. Give each cluster a job whose name starts with keepmesh; the alert rules and the dashboard tell clusters apart by it.
+Each node exports only its own metrics, so scrape all of them. Add this to each node's keepalived.conf, or push it, and reload. It needs no cluster.
+
+` + "```conf" + `
+global_defs {
+    metrics_listen 0.0.0.0:7981
+}
+` + "```" + `
+
+Other hosts then get the metrics and the health checks, and nothing else. In a file that keepalived also reads, write ` + "`#keepmesh: metrics_listen 0.0.0.0:7981`" + `. A ` + "`metrics_listen`" + ` in mesh.conf wins. A witness ignores a pushed value, because it may share its host, so set the port in its mesh.conf.
+
+**Never forward the Unix socket to the network,** as with socat. Each client would get root's rights on the whole API, and could reload or reconfigure the node.
+
+Give each cluster or pair a job whose name starts with keepmesh; the alert rules and the dashboard tell them apart by it. The ` + "`instance`" + ` labels give the alerts the hosts' names.
 
 ` + "```yaml" + `
 rule_files:
@@ -178,7 +190,9 @@ scrape_configs:
   - job_name: keepmesh-edge
     scrape_interval: 5s
     static_configs:
-      - targets: ["10.0.0.11:7981", "10.0.0.12:7981", "10.0.0.13:7981"]
+      - {targets: ["10.0.0.11:7981"], labels: {instance: lb1}}
+      - {targets: ["10.0.0.12:7981"], labels: {instance: lb2}}
+      - {targets: ["10.0.0.13:7981"], labels: {instance: lb3}}
 ` + "```" + `
 
 Scrape the nodes' own addresses, not a floating one. With [` + "`http_tls`" + `](reference/mesh-conf.md#http_tls), add ` + "`scheme: https`" + ` and a ` + "`tls_config`" + ` with your CA.

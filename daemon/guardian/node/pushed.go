@@ -56,6 +56,7 @@ func stripGlobalsForWitness(g *config.Global) {
 	g.SNMPVRRP, g.SNMPChecker = false, false
 	g.SNMPRFCv2, g.SNMPRFCv3 = false, false
 	g.DBus = false
+	g.MetricsListen = nil
 	g.NFTables.Table = ""
 }
 

@@ -122,3 +122,22 @@ func TestWitnessIgnoresPushedStaticsAndServers(t *testing.T) {
 		}
 	}
 }
+
+func TestWitnessIgnoresAPushedMetricsListen(t *testing.T) {
+	for setting, want := range map[string]string{
+		"":                            "0.0.0.0:7981",
+		"metrics_listen 0.0.0.0:9000": "0.0.0.0:9000",
+		"role witness":                "invalid AddrPort",
+		"role witness\nmetrics_listen 0.0.0.0:9000": "0.0.0.0:9000",
+	} {
+		n := newPushedNode(t, setting)
+		n.store(1, "global_defs {\n metrics_listen 0.0.0.0:7981\n}\n", false)
+		v, err := n.load(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := v.Control.Metrics.String(); got != want {
+			t.Errorf("%q: got %s, want %s", setting, got, want)
+		}
+	}
+}
