@@ -89,9 +89,8 @@ func TestEndACluster(t *testing.T) {
 			p := s.open("cluster.md")
 			p.only("End a cluster")
 			s.costs("ending the cluster", 0, func() {
-				if c.policy == "quorum" {
-					s.run("lb1", `echo y | EDITOR="sed -i /fencing_policy/d" script -qec "keepmesh config edit --watch 5s" /dev/null`)
-				}
+				const editor = `EDITOR="sed -i -e /fencing_policy/d -e /failover_speed/d"`
+				s.run("lb1", "echo y | "+editor+` script -qec "keepmesh config edit --watch 5s" /dev/null`)
 				p.follow("End a cluster")
 				time.Sleep(5 * time.Second) // a backup that misses the adverts takes over in this time
 			})
@@ -99,11 +98,13 @@ func TestEndACluster(t *testing.T) {
 			for _, name := range s.nodes {
 				s.reboot(name)
 			}
+			for _, name := range s.nodes {
+				s.await(name, "keepmesh status --check", "plain VRRP")
+			}
 			// Each host serves in turn, without the others.
 			holder := ""
 			for range s.nodes {
 				holder = s.server(serviceAddress, holder)
-				s.run(holder, "test ! -e "+meshConf)
 				s.powerOff(holder)
 			}
 		})
