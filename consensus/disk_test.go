@@ -9,10 +9,12 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/lab/virtual"
@@ -290,4 +292,52 @@ func testLateShutdownLeavesThePortOpen(t *testing.T) {
 		t.Errorf("the next instance is unreachable: %v", err)
 	case <-time.After(100 * time.Millisecond):
 	}
+}
+
+// A stop closes the store while other services still read. If that ended their goroutine, one inside
+// sync.OnceValues would panic.
+func TestReadersSurviveAFailedStore(t *testing.T) {
+	t.Parallel()
+	for name, read := range map[string]func(*Node){
+		"Logged":    func(n *Node) { _, _ = n.Logged() },
+		"Committed": func(n *Node) { n.Committed() },
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			d := &unreadableDisk{faultyDisk: newFaultyDisk()}
+			n := single(t, t.TempDir(), time.Second, func(string) (disk, error) { return d, nil })
+			settle(t, n)
+			virtual.Settle()
+			// Logged reads only the entries that have not been applied.
+			last, err := d.LastIndex()
+			if err := errors.Join(err, d.StoreLog(&raft.Log{Index: last + 1})); err != nil {
+				t.Fatal(err)
+			}
+			d.isBroken.Store(true)
+			returned, ended := false, make(chan struct{})
+			go func() {
+				defer close(ended)
+				read(n)
+				returned = true
+			}()
+			<-ended
+			if !returned || d.refused.Load() == 0 {
+				t.Errorf("the caller returned: %t, after %d refused reads", returned, d.refused.Load())
+			}
+		})
+	}
+}
+
+// unreadableDisk refuses to read log entries once isBroken is set.
+type unreadableDisk struct {
+	*faultyDisk
+	isBroken atomic.Bool
+	refused  atomic.Int32
+}
+
+func (d *unreadableDisk) GetLog(index uint64, log *raft.Log) error {
+	if d.isBroken.Load() {
+		d.refused.Add(1)
+		return errors.New("database not open")
+	}
+	return d.faultyDisk.GetLog(index, log)
 }

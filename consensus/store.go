@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
@@ -91,16 +90,11 @@ func guarded(op func() error) (err error) {
 
 // store puts a deadline on every disk operation. The first failure is final: onFail is called, and
 // all later operations fail at once.
-//
-// Raft panics if it cannot store the term or read a committed entry. Both happen on Raft goroutines
-// that hold no locks. Once running is set, such a goroutine is ended instead, and Raft's Shutdown
-// stops the rest.
 type store struct {
 	disk     disk
 	deadline time.Duration
 	after    func(time.Duration) <-chan time.Time
 	onFail   func(error)
-	running  atomic.Bool
 	pending  atomic.Int32 // operations that have not returned
 	closed   atomic.Bool
 	failed   atomic.Pointer[error]
@@ -146,14 +140,6 @@ func (s *store) fail(err error) error {
 	return *s.failed.Load()
 }
 
-// must ends the calling goroutine on an error for which Raft would panic.
-func (s *store) must(err error) error {
-	if err != nil && s.running.Load() && s.failed.Load() != nil {
-		runtime.Goexit()
-	}
-	return err
-}
-
 // read runs a read operation. If it times out, its late result is discarded.
 func read[T any](s *store, what string, from func() (T, error)) (none T, err error) {
 	got := new(T)
@@ -169,7 +155,7 @@ func (s *store) LastIndex() (uint64, error)  { return read(s, "reading the log",
 func (s *store) GetLog(index uint64, log *raft.Log) error {
 	got := new(raft.Log)
 	if err := s.do("reading the log", func() error { return s.disk.GetLog(index, got) }); err != nil {
-		return s.must(err)
+		return err
 	}
 	*log = *got
 	return nil
@@ -194,7 +180,7 @@ func (s *store) Get(key []byte) ([]byte, error) {
 }
 
 func (s *store) SetUint64(key []byte, val uint64) error {
-	return s.must(s.do("writing the term", func() error { return s.disk.SetUint64(key, val) }))
+	return s.do("writing the term", func() error { return s.disk.SetUint64(key, val) })
 }
 
 func (s *store) GetUint64(key []byte) (uint64, error) {

@@ -157,7 +157,7 @@ func TestProcessStallIsNotAHungDisk(t *testing.T) {
 
 func TestDiskErrorEndsTheGoroutineThatRaftWouldPanicOn(t *testing.T) {
 	d := newFaultyDisk()
-	s := newStore(d, time.Minute, func(error) {})
+	s := &raftStore{store: newStore(d, time.Minute, func(error) {})}
 	d.set(nil, errors.New("no space left on device"))
 	if err := s.SetUint64([]byte("k"), 1); err == nil {
 		t.Fatal("no error before Raft runs")
