@@ -66,7 +66,7 @@ func (a *Application) Judge() Verdict {
 	v.Place = a.Machine.Compare(a.Former, shared)
 	v.Stayed = v.Place != Elsewhere && !replaced
 	for n := range a.Words {
-		if w := &a.Words[n]; replaced || !a.isPrevious(w, v.Place) {
+		if w := &a.Words[n]; replaced || a.mayObject(w, v.Place) {
 			v.Copy = v.Copy || w.Both
 			if w.Heard {
 				v.Lives = w
@@ -102,6 +102,17 @@ func (a *Application) Judge() Verdict {
 		v.Anew = slices.ContainsFunc(words, func(w *Word) bool { return w.Waits })
 	}
 	return v
+}
+
+// mayObject reports whether a reply can be about another process with this identity. A member that has
+// just started reports the identity as heard, without an address. It knows no more than a member that is
+// off, and a node on its own machine starts without those.
+func (a *Application) mayObject(w *Word, p Place) bool {
+	hasHeardNothing := w.Addr == "" && !w.Both
+	if p == Kin && hasHeardNothing {
+		return false
+	}
+	return !a.isPrevious(w, p)
 }
 
 // isPrevious reports whether the process that a member hears, or heard, is this node's own previous
