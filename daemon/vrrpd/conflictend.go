@@ -57,7 +57,7 @@ func (p *process) endConflicts(now vrrp.Instant) {
 func (p *process) followConflict(i *instance, now vrrp.Instant) (announces bool) {
 	c, advertisedAt := i.conflict, p.lastRivalAdvert(i)
 	switch {
-	case !i.holding:
+	case !i.holding || !i.owns(c.claimant.Address):
 		i.conflict = nil
 		return false
 	case now.Sub(max(i.conflictAt, advertisedAt)) < i.rivalTimeout():

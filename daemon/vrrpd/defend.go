@@ -15,9 +15,11 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// A conflicting announcement is answered at once, and again when a burst of them ends, because ARP
-// caches keep the last one. The answers are at least claimGap apart, so that two hosts that both
-// defend an address do not flood the LAN. They back off while the conflict continues.
+// A conflicting announcement is answered after claimBurst. ARP caches keep the last announcement, so
+// the answer must follow the whole burst. The other host may also be the successor, whose announcement
+// has overtaken its advert or a push; this node then releases the address meanwhile, and does not
+// answer at all. The answers are paced by claimGap, so that two hosts that both defend an address do
+// not flood the LAN. They back off while the conflict continues.
 const (
 	claimGap            = 250 * time.Millisecond
 	claimBurst          = 50 * time.Millisecond
@@ -37,6 +39,16 @@ func (i *instance) answerGap() time.Duration {
 func (i *instance) noteConflict(now vrrp.Instant) {
 	if now.Sub(i.conflictAt) > max(claimQuietTime, 2*i.answerGap()) {
 		i.answered, i.claimedBy = 0, netif.MAC{}
+	}
+	i.conflictAt = now
+}
+
+// expectPreviousHolder is called when a reload adds addresses to a master. Their previous holder
+// defends them until it reloads too, and this node must answer last. Its backoff therefore begins later.
+func (i *instance) expectPreviousHolder(now vrrp.Instant, added addressesByDev) {
+	i.answered = 0
+	for _, x := range added {
+		i.answered -= claimsBeforeBackoff * len(x.vips)
 	}
 	i.conflictAt = now
 }
@@ -63,21 +75,30 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 			continue // this node has stalled, so the other host may be its rightful successor
 		}
 		if at := p.speaker.Availability.RestrainedUntil(i.id); at > now {
-			p.defences.add(defence{of: i.id, dev: dev, vip: c.VIP, at: at})
+			p.defences.add(defence{of: i.id, dev: dev, claim: c, at: at})
 			continue
 		}
-		if gap := i.answerGap(); i.claimedAt != 0 && now.Sub(i.claimedAt) < gap {
-			p.defences.add(defence{of: i.id, dev: dev, vip: c.VIP, at: max(now.Add(claimBurst), i.defendedAt.Add(gap))})
-			continue
-		}
-		if i.claimedBy != c.MAC {
-			i.claimedBy = c.MAC
-			p.reportConflict(i, dev, c)
-		}
-		i.claimedAt = now
-		i.answered++
-		p.hearOwner(i, dev)
-		p.announce(i, addressesByDev{{dev, []netip.Addr{c.VIP}}}, 1)
+		p.defences.add(i.planDefence(now, dev, c))
+	}
+}
+
+// planDefence returns the answer to a claim.
+func (i *instance) planDefence(now vrrp.Instant, dev string, c netif.Claim) defence {
+	d := defence{of: i.id, dev: dev, claim: c, at: now.Add(claimBurst)}
+	if gap := i.answerGap(); i.claimedAt != 0 && now.Sub(i.claimedAt) < gap {
+		d.at = max(d.at, i.defendedAt.Add(gap))
+		return d
+	}
+	i.claimedAt = now
+	d.isFirst = true
+	return d
+}
+
+// noteDefence counts an answer for the backoff.
+func (i *instance) noteDefence(now vrrp.Instant, d *defence) {
+	i.answered++
+	if !d.isFirst {
+		i.defendedAt = now
 	}
 }
 
@@ -97,18 +118,21 @@ func (p *process) reportConflict(i *instance, dev string, c netif.Claim) {
 
 // defence is a gratuitous ARP that waits for the end of a burst of conflicts.
 type defence struct {
-	of  vrrp.InstanceID
-	dev string
-	vip netip.Addr
-	at  vrrp.Instant
+	of    vrrp.InstanceID
+	dev   string
+	claim netif.Claim
+	at    vrrp.Instant
+	// isFirst is set for the first claim after a gap. Its answer also reports the conflict.
+	isFirst bool
 }
 
 // defences are the waiting ones.
 type defences []defence
 
-// add adds a defence, unless one for its address is waiting.
+// add adds a defence, unless one for its address is waiting. A first one is never dropped.
 func (d *defences) add(next defence) {
-	if !slices.ContainsFunc(*d, func(r defence) bool { return r.vip == next.vip && r.dev == next.dev }) {
+	isSameAddress := func(r defence) bool { return r.claim.VIP == next.claim.VIP && r.dev == next.dev }
+	if next.isFirst || !slices.ContainsFunc(*d, isSameAddress) {
 		*d = append(*d, next)
 	}
 }
@@ -127,13 +151,24 @@ func (p *process) defendAddresses(now vrrp.Instant) {
 		if r.at > now {
 			return false
 		}
-		if i := p.lookup(r.of); i != nil && i.holding && i.owns(r.vip) {
-			i.defendedAt = now
-			i.answered++
-			p.announce(i, addressesByDev{{r.dev, []netip.Addr{r.vip}}}, 1)
+		if i := p.lookup(r.of); i != nil && i.holding && i.owns(r.claim.VIP) {
+			p.defend(now, i, &r)
 		}
 		return true
 	})
+}
+
+func (p *process) defend(now vrrp.Instant, i *instance, d *defence) {
+	i.noteDefence(now, d)
+	p.announce(i, addressesByDev{{d.dev, []netip.Addr{d.claim.VIP}}}, 1)
+	if !d.isFirst {
+		return
+	}
+	p.hearOwner(i, d.dev)
+	if i.claimedBy != d.claim.MAC {
+		i.claimedBy = d.claim.MAC
+		p.reportConflict(i, d.dev, d.claim)
+	}
 }
 
 // hearOwner lets a master receive the adverts of the owner of an address that it has taken over.

@@ -1,11 +1,15 @@
 package vrrpd
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
 // A host that claims an address again after a quiet period is reported again.
@@ -22,7 +26,7 @@ func TestRepeatedConflictIsReportedAgain(t *testing.T) {
 	}
 }
 
-// A host that keeps claiming an address is answered immediately at first, then with a growing
+// A host that keeps claiming an address is answered quickly at first, then with a growing
 // backoff.
 func TestAnswersToClaimsBackOff(t *testing.T) {
 	i := &instance{}
@@ -36,5 +40,63 @@ func TestAnswersToClaimsBackOff(t *testing.T) {
 	i.answered = claimsBeforeBackoff
 	if i.answerGap() != claimGap {
 		t.Errorf("the first answers are %s apart", i.answerGap())
+	}
+}
+
+// The successor's announcement can overtake its advert or a push. A node that releases the address
+// meanwhile must neither answer nor report anything, for which this process has no sockets.
+func TestClaimOfASuccessorIsNotAnswered(t *testing.T) {
+	claim := netif.Claim{VIP: netip.MustParseAddr("10.0.0.100"), MAC: netif.MAC{2, 5: 2}}
+	for name, release := range map[string]func(*instance){
+		"a preemption": func(i *instance) { i.holding = false },
+		"a push":       func(i *instance) { i.vips = nil },
+	} {
+		p := newLeaseCluster(t).holder
+		i := &instance{holding: true, settings: &settings.Instance{}, vips: []netip.Addr{claim.VIP}}
+		p.instances, p.planner = []*instance{i}, plan.New()
+		p.backlog.messages = nil
+		before := speaker.Now()
+		p.handleConflict("eth0", claim)
+		at := p.defences.deadline()
+		if at < before.Add(claimBurst) || at > speaker.Now().Add(100*time.Millisecond) {
+			t.Fatalf("%s: the answer is due after %s", name, at.Sub(before))
+		}
+		release(i)
+		p.defendAddresses(at)
+		p.followConflict(i, at)
+		if i.answered != 0 || i.acceptsLocalOn != "" || i.conflict != nil || len(p.backlog.messages) > 0 {
+			t.Errorf("%s counts as a conflict: %+v", name, i)
+		}
+	}
+}
+
+// exchangeClaims lets two masters defend an address, until the previous holder releases it after the
+// given time. It returns how long its last announcement stays unanswered.
+func exchangeClaims(previous, successor *instance, late time.Duration) time.Duration {
+	began := vrrp.Instant(time.Hour)
+	claim := netif.Claim{VIP: netip.MustParseAddr("10.0.0.100")}
+	answer := func(i *instance, claimed vrrp.Instant) vrrp.Instant {
+		i.noteConflict(claimed)
+		d := i.planDefence(claimed, "eth0", claim)
+		i.noteDefence(d.at, &d)
+		return d.at
+	}
+	successor.expectPreviousHolder(began, addressesByDev{{"eth0", []netip.Addr{claim.VIP}}})
+	var unanswered time.Duration
+	for claimed := answer(previous, began); claimed.Sub(began) < late; {
+		answered := answer(successor, claimed)
+		unanswered = answered.Sub(claimed)
+		claimed = answer(previous, answered)
+	}
+	return unanswered
+}
+
+func TestSuccessorAnswersLastAfterALateReload(t *testing.T) {
+	for late := 100 * time.Millisecond; late < 30*time.Second; late += 100 * time.Millisecond {
+		// The successor has just defended another address against the same push.
+		successor := &instance{answered: claimsBeforeBackoff, conflictAt: vrrp.Instant(time.Hour)}
+		if wait := exchangeClaims(&instance{}, successor, late); wait == 0 || wait > claimGap {
+			t.Fatalf("if the previous holder is %s late, the successor answers after %s", late, wait)
+		}
 	}
 }

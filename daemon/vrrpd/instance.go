@@ -41,10 +41,10 @@ type instance struct {
 	awaits addressesByDev // addresses that a reload has added, until the lease covers them
 
 	claimedBy      netif.MAC    // the last host that announced one of its addresses
-	claimedAt      vrrp.Instant // when a conflict was last answered at once
+	claimedAt      vrrp.Instant // when the last claim arrived that did not have to wait for the gap
 	conflictAt     vrrp.Instant // when the last conflicting announcement arrived
 	conflict       *conflict    // nil once the conflict has ended
-	answered       int          // answers since the conflict began
+	answered       int          // answers since the conflict began; see also expectPreviousHolder
 	acceptsLocalOn string       // the interface on which hearOwner has set accept_local
 	defendedAt     vrrp.Instant // when a burst of conflicts was last answered
 	extraAt        vrrp.Instant // when garp_extra_if is due next

@@ -89,10 +89,11 @@ func (t *timers) Spare() {
 		return
 	}
 	at, ok := p.speaker.Deadline()
-	p.catchUp(at, ok)
+	// A new holder listens before it repeats its announcements, so that it misses no later answer.
 	if !p.stopping && p.claims.due(at, ok) {
 		p.claims.update(p.instances, p.planner)
 	}
+	p.catchUp(at, ok)
 	if !p.stopping && p.gates.due(at, ok) {
 		p.gates.update(&p.cfg, p.instances, p.planner)
 	}
