@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
@@ -90,7 +91,7 @@ func (s *membershipService) fromGuardian(m *ipc.Message) {
 		return
 	}
 	reply := func() {
-		s.p.sendGuardian(&ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: s.isLastHolder()}})
+		s.p.sendGuardian(&ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: s.isLastHolder(), IsUnserved: s.isUnserved()}})
 	}
 	member := s.manager.Member()
 	if !member.HasVoteToHandOn() {
@@ -119,4 +120,10 @@ func (s *membershipService) isLastHolder() (holds bool) {
 		holds = holds || i.IsMaster()
 	}
 	return holds
+}
+
+// isUnserved returns ipc.VoteHandedOn.IsUnserved.
+func (s *membershipService) isUnserved() bool {
+	holds := slices.ContainsFunc(s.p.snapshots.Latest().Instances, func(i ipc.InstanceStatus) bool { return i.IsMaster() })
+	return !holds && !slices.ContainsFunc(s.manager.Member().Alive(), host.MayHold)
 }

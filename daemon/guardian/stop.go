@@ -208,7 +208,8 @@ func takenAway(before, after *Version) (names []string) {
 // end tells a child to exit, and kills it after the limit. It returns false if the child died of
 // another cause.
 func (g *Guardian) end(c *child, limit time.Duration) bool {
-	c.send(&ipc.Message{Stop: &ipc.Stop{Followed: !g.wasTold(), Restarts: g.startsAgain}}, nil)
+	isUnserved := g.voteHandedOn != nil && g.voteHandedOn.IsUnserved
+	c.send(&ipc.Message{Stop: &ipc.Stop{Followed: !g.wasTold(), Restarts: g.startsAgain, IsUnserved: isUnserved}}, nil)
 	if g.awaitEnd(c, limit) {
 		return c.cause == nil
 	}

@@ -105,6 +105,7 @@ func TestStopGivesUpTheAddressesBeforeTheVote(t *testing.T) {
 		"the vote takes long":         {ipc.Message{StopDelayed: &ipc.StopDelayed{}}, "cloud, resign, vote, stop"},
 		"there is no vote to hand on": {ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}}, "cloud, resign, stop"},
 		"no other node is ready":      {ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: true}}, "cloud, stop"},
+		"no node would serve":         {ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsUnserved: true}}, "cloud, resign, stop at once"},
 	} {
 		var stopping atomic.Pointer[Guardian]
 		steps := make(chan string, 8)
@@ -122,6 +123,9 @@ func TestStopGivesUpTheAddressesBeforeTheVote(t *testing.T) {
 				})
 			case m.Resign != nil:
 				steps <- "resign"
+			case m.Stop != nil && m.Stop.IsUnserved:
+				steps <- "stop at once"
+				g.messages <- fromChild{child: g.vrrp}
 			case m.Stop != nil:
 				steps <- "stop"
 				g.messages <- fromChild{child: g.vrrp}

@@ -39,6 +39,8 @@ type Stop struct {
 	// the daemon starts again for `keepmesh restart`, so the control process hands over what it has
 	// resolved
 	Restarts bool `json:"Restarts,omitempty"`
+	// IsUnserved repeats VoteHandedOn.IsUnserved, so that the vrrp process does not wait for other voters.
+	IsUnserved bool `json:"IsUnserved,omitempty"`
 }
 
 // Leave makes the control process hand over the addresses that a cloud provider must move. It is
@@ -64,6 +66,8 @@ type Stopping struct{}
 type VoteHandedOn struct {
 	// IsLastHolder is set if this node holds addresses, and no other node is ready for any of them.
 	IsLastHolder bool `json:"IsLastHolder,omitempty"`
+	// IsUnserved is set if this node holds no address, and no other node can hold one.
+	IsUnserved bool `json:"IsUnserved,omitempty"`
 }
 
 // Resign makes the vrrp process stop its instances, as Stop does. It keeps voting until Stop.

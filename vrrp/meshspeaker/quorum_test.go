@@ -361,3 +361,24 @@ func TestSavedVotersLetANodeClaimButNotVote(t *testing.T) {
 		t.Errorf("its successor would vote with set %d", got)
 	}
 }
+
+func TestStopAwaitsVotersOnlyForANodeThatMayServe(t *testing.T) {
+	c := newCourt(t, 1, vip)
+	c.until("a holder", func() bool { return c.is(0, vrrp.Active)() || c.is(1, vrrp.Active)() }, 0, 1, 2)
+	first, second, witness := c.nodes[0], c.nodes[1], c.nodes[2]
+	for _, s := range c.nodes {
+		s.Quorum.ping(c.now)
+	}
+	c.lasts("the pings", func() bool { return true }, 0, 1, 2)
+	first.Inject(&vrrp.Stop{})
+	first.Close()
+	c.until("the first stop to be known", second.Quorum.AwaitsVoters, 1, 2)
+
+	second.Inject(&vrrp.Stop{})
+	if second.Quorum.AwaitsVoters() {
+		t.Error("the last router waits although it has resigned")
+	}
+	if !witness.Quorum.hasClaimant(c.now) {
+		t.Error("the witness ignores a running router")
+	}
+}

@@ -94,6 +94,15 @@ func HasBackup(members []mesh.Node, i *ipc.InstanceStatus) bool {
 	return false
 }
 
+// MayHold reports whether, according to gossip, a member holds an address or could take one. A router
+// that has not reported its instances yet may.
+func MayHold(n mesh.Node) bool {
+	if len(n.Digest.Instances) == 0 {
+		return n.Role != mesh.Witness
+	}
+	return slices.ContainsFunc(n.Digest.Instances, func(x mesh.Instance) bool { return !x.IsFault() && x.State != string(ipc.Stopped) })
+}
+
 // IsSameRouter reports whether another node's instance is in the same virtual router as i. Its name may
 // differ.
 func IsSameRouter(x *mesh.Instance, i *ipc.InstanceStatus) bool {

@@ -50,3 +50,28 @@ func TestPathsToANode(t *testing.T) {
 		}
 	}
 }
+
+func TestMayHold(t *testing.T) {
+	router := func(states ...string) (n mesh.Node) {
+		for _, state := range states {
+			n.Digest.Instances = append(n.Digest.Instances, mesh.Instance{State: state})
+		}
+		return n
+	}
+	for name, c := range map[string]struct {
+		node mesh.Node
+		want bool
+	}{
+		"a holder":                   {router("MASTER"), true},
+		"a backup of one instance":   {router("FAULT", "BACKUP"), true},
+		"a router that starts":       {router("INIT"), true},
+		"a router without a report":  {router(), true},
+		"a router without a service": {router("FAULT", "FAULT"), false},
+		"a router that stops":        {router("STOP"), false},
+		"a witness":                  {mesh.Node{Role: mesh.Witness}, false},
+	} {
+		if got := MayHold(c.node); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
