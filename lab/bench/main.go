@@ -58,6 +58,7 @@ var measures = []measure{
 	{"outage-1s", outages, setup{version: 2, interval: time.Second}},
 	{"pair", pairs, setup{version: 2, interval: time.Second, gateway: true}},
 	{"ordinary", ordinary, setup{}},
+	{"rings", rings, setup{}},
 	{"tenth", tenth, setup{version: 2, interval: time.Second}},
 	{"after-events", afterEvents, setup{version: 2, interval: time.Second, noPreempt: true}},
 	{"service-1s", serviceDies, setup{version: 2, interval: time.Second}},
@@ -109,7 +110,7 @@ func run() {
 	flag.StringVar(&o.out, "out", "bench.jsonl", "file for the rows, one JSON object a line")
 	flag.StringVar(&o.logs, "logs", "", "write the output of each daemon to a file in this directory")
 	only := flag.String("only", "", "run only the measures whose name matches this expression")
-	fault := flag.String("fault", "", "of outage-1s, balanced-1s and ordinary, run only the faults whose name matches this expression")
+	fault := flag.String("fault", "", "of outage-1s, balanced-1s, ordinary and rings, run only the faults whose name matches this expression")
 	quick := flag.Bool("quick", false, "take few samples: a rough check, not a measurement")
 	full := flag.Bool("full", false, "60 takeovers each instead of 20")
 	awake := flag.Bool("awake", false, "keep the processors from halting, if the hypervisor's stolen time spoils most samples")

@@ -25,7 +25,7 @@ func (s *selection) defineFlags() {
 	subsetFlag(&s.systems, "systems", compare.Systems())
 	subsetFlag(&s.holders, "holder", compare.Nodes())
 	subsetFlag(&s.topologies, "topology", compare.Topologies())
-	flag.IntVar(&s.labs, "labs", 7, "of ordinary, how many labs of each system run at once")
+	flag.IntVar(&s.labs, "labs", 7, "of ordinary and rings, how many labs of each system run at once")
 	flag.IntVar(&s.attempts, "attempts", 3, "of ordinary, how often a sample is tried if the machine stalls")
 }
 

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"errors"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -34,8 +35,9 @@ type stretch struct {
 	server Node
 }
 
-// client sends requests to the floating address, and records who serves them.
+// client sends requests to a floating address, and records who serves them.
 type client struct {
+	to     netip.Addr
 	pace   pace
 	onMove func() // called when another node starts to serve; must not block
 	quit   atomic.Bool
@@ -55,8 +57,8 @@ type request struct {
 	server   Node
 }
 
-func startClient(h *lab.Host, p pace, onMove func()) *client {
-	c := &client{pace: p, onMove: onMove, done: make(chan error, 1)}
+func startClient(h *lab.Host, to netip.Addr, p pace, onMove func()) *client {
+	c := &client{to: to, pace: p, onMove: onMove, done: make(chan error, 1)}
 	go func() { c.done <- h.InNetwork(c.run) }()
 	return c
 }
@@ -76,7 +78,7 @@ func (c *client) run() error {
 		}
 	}()
 	for previous := lab.Now(); !c.quit.Load(); {
-		r, err := sendRequest()
+		r, err := sendRequest(c.to)
 		if err != nil {
 			return err
 		}
@@ -103,7 +105,7 @@ func sleepThread(d time.Duration) {
 	}
 }
 
-func sendRequest() (*request, error) {
+func sendRequest(to netip.Addr) (*request, error) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -114,7 +116,7 @@ func sendRequest() (*request, error) {
 		r.finish(Nobody)
 		return nil, err
 	}
-	err = unix.Connect(fd, &unix.SockaddrInet4{Addr: floating.As4(), Port: webPort})
+	err = unix.Connect(fd, &unix.SockaddrInet4{Addr: to.As4(), Port: webPort})
 	if err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		r.finish(Nobody)
 	}

@@ -16,6 +16,9 @@
 // node starts to serve. They outlive a restart of the service, so only the daemon or the event can
 // end them.
 //
+// A ring is the other kind of lab. It has the file that people bring from keepalived: default timers,
+// preemption, and an address for each of three or five hosts. Its events are races, so each is repeated.
+//
 // Invariants:
 //   - A sample counts only if its fault was seen to take effect.
 //   - A sample in which the machine stalled is repeated. If all attempts stall, the result says so.

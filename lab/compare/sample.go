@@ -72,7 +72,7 @@ func (x *sample) run(e Event) Outcome {
 	if e.NeedsVM() {
 		p = emulatedPace
 	}
-	c := startClient(x.client, p, func() { x.connections.open(x.ctx) })
+	c := startClient(x.client, floating, p, func() { x.connections.open(x.ctx) })
 	quiet := false
 	err := script.Attempt(func() {
 		x.awaitHolder(c)

@@ -11,12 +11,17 @@ type System string
 
 // The systems.
 const (
-	Keepalived System = "keepalived" // default timers, nopreempt, and a check every 2 s with fall 2
+	Keepalived System = "keepalived" // default timers; in a pair with nopreempt, and a check every 2 s with fall 2
 	Pair       System = "pair"       // the README's two nodes
 	Witnessed  System = "witness"    // that pair with a witness, under fencing_policy quorum
+
+	// These run the files of a ring.
+	Plain     System = "plain"   // keepmesh without a cluster
+	Clustered System = "cluster" // all hosts are voters
+	Fenced    System = "fenced"  // that cluster under fencing_policy quorum
 )
 
-// Systems returns all systems, with the reference first.
+// Systems returns the systems of a pair, with the reference first.
 func Systems() []System { return []System{Keepalived, Pair, Witnessed} }
 
 // Node names a host that can hold the address.
