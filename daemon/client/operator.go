@@ -146,6 +146,18 @@ func (c *Client) Maintenance(ctx context.Context, m Maintenance) (Maintained, er
 	return post[Maintained](ctx, c, "/v1/maintenance", m)
 }
 
+// Ifdown announces that an interface of the daemon's host is about to go down.
+type Ifdown struct {
+	Interface string `json:"interface"`
+}
+
+// BeforeIfdown makes the daemon hand over the instances that it holds on the interface, within 2 s.
+// If the interface stays up, they are candidates again after a few seconds.
+func (c *Client) BeforeIfdown(ctx context.Context, d Ifdown) error {
+	_, err := post[struct{}](ctx, c, "/v1/ifdown", d)
+	return err
+}
+
 // Preflight makes all nodes exchange test packets, and returns the findings.
 func (c *Client) Preflight(ctx context.Context) (preflight.Verdict, error) {
 	return post[preflight.Verdict](ctx, c, "/v1/preflight", struct{}{})

@@ -114,6 +114,11 @@ func (r release) build(tool string) error {
 	return nil
 }
 
+const ifdownHook = "/etc/network/if-down.d/keepmesh"
+
+// formatOf has the repository's files that only one format installs.
+var formatOf = map[string]string{ifdownHook: "deb"}
+
 // testNames matches the comments with which the manual's source names the tests of a statement.
 var testNames = regexp.MustCompile(` ?<!-- Test[\w ]+ -->`)
 
@@ -135,6 +140,7 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		// Named after this package, so that it does not conflict with keepalived's file.
 		{"deploy/dbus/org.keepalived.Vrrp1.conf", "/usr/share/dbus-1/system.d/keepmesh.conf", ""},
 		{"deploy/needrestart/keepmesh.conf", "/etc/needrestart/conf.d/", ""},
+		{"deploy/ifupdown/keepmesh", ifdownHook, ""},
 		{"README.md", docs + "/", ""},
 		{"CHANGELOG.md", docs + "/", ""},
 		{"docs", docs, ".md"},
@@ -179,7 +185,7 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 			if bytes.HasPrefix(data, []byte("#!")) {
 				mode = 0o755
 			}
-			all = append(all, file{path: to, mode: mode, data: data})
+			all = append(all, file{path: to, mode: mode, data: data, only: formatOf[to]})
 			return err
 		})
 		if err != nil {

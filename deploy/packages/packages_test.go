@@ -187,6 +187,9 @@ func TestDebContents(t *testing.T) {
 			t.Errorf("%s: present %t, mode %o, want %o", path, ok, got, mode)
 		}
 	}
+	if got := modes[ifdownHook] & 0o7777; got != 0o755 {
+		t.Errorf("%s has mode %o, so ifdown would not run it", ifdownHook, got)
+	}
 	if got := string(data["/usr/bin/keepmesh"]); got != "for arm64" {
 		t.Errorf("the binary is %q", got)
 	}

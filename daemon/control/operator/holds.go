@@ -181,11 +181,15 @@ type asideOrder struct {
 	For       time.Duration `json:"for"`
 }
 
-// aside is an instance that moves between two other nodes.
+// aside is an instance that moves between two other nodes, or whose interface is about to go down.
 type aside struct {
 	to     string
 	until  clock.Deadline
 	backup bool // this node was a backup when the move began
+	// ifdown is the cause if the interface goes down. resignedAt is then when the instance left MASTER, or
+	// zero until that is known.
+	ifdown     string
+	resignedAt time.Time
 }
 
 func (o *Operator) standAside(ctx context.Context, order *asideOrder) error {
@@ -204,20 +208,24 @@ func (o *Operator) setAside(order *asideOrder, backup bool) {
 			delete(o.aside, name)
 			continue
 		}
-		o.aside[name] = aside{order.To, now.In(order.For), backup}
+		o.aside[name] = aside{to: order.To, until: now.In(order.For), backup: backup}
 	}
 }
 
-// standsAside returns the priority override for an instance that moves between other nodes.
+// standsAside returns the priority override for an instance that has an aside.
 func (o *Operator) standsAside(i *ipc.InstanceStatus, now clock.Time) host.Override {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	x, ok := o.aside[i.Name]
 	// A backup that had to take over after all would otherwise hand a cloud address on.
-	if tookOver := x.backup && i.Routed && i.IsMaster(); ok && !tookOver && !x.until.Passed(now) {
-		return host.Leave(i, "moves to "+cmp.Or(x.to, "another node"))
+	tookOver := x.backup && i.Routed && i.IsMaster()
+	switch {
+	case !ok || tookOver || x.until.Passed(now):
+		return host.Override{}
+	case x.ifdown != "":
+		return x.ifdownOverride(i)
 	}
-	return host.Override{}
+	return host.Leave(i, "moves to "+cmp.Or(x.to, "another node"))
 }
 
 // heldOrder asks a node to reply as soon as it holds the instances, or after Within with one that

@@ -272,7 +272,7 @@ func (o *Operator) undrain(ctx context.Context, addresses []string) error {
 	})
 }
 
-// Routes registers the API routes for failover, drills and maintenance.
+// Routes registers the API routes for failover, drills, maintenance and ifdown.
 func (o *Operator) Routes(mux *http.ServeMux) {
 	serve(o, mux, "/v1/failover", host.ReadStrict, func(r *http.Request, want *client.Failover) (any, error) {
 		want.By = host.Caller(r)
@@ -285,6 +285,9 @@ func (o *Operator) Routes(mux *http.ServeMux) {
 	serve(o, mux, "/v1/maintenance", host.ReadStrict, func(r *http.Request, want *client.Maintenance) (any, error) {
 		want.By, want.Node = host.Caller(r), cmp.Or(want.Node, o.name())
 		return o.orderMaintenance(r.Context(), want)
+	})
+	serve(o, mux, "/v1/ifdown", host.ReadStrict, func(r *http.Request, want *client.Ifdown) (any, error) {
+		return struct{}{}, o.beforeIfdown(r.Context(), want.Interface)
 	})
 }
 

@@ -43,6 +43,7 @@ var bodies = map[string]struct{ asks, answers any }{
 	"POST /v1/rebalance":             {nil, client.Rebalanced{}},
 	"POST /v1/drill":                 {client.Drill{}, client.Drilled{}},
 	"POST /v1/maintenance":           {client.Maintenance{}, client.Maintained{}},
+	"POST /v1/ifdown":                {client.Ifdown{}, struct{}{}},
 	"POST /v1/preflight":             {nil, preflight.Verdict{}},
 	"POST /v1/preflight/notify":      {nil, preflight.NotifyTest{}},
 	"GET /v1/config":                 {nil, client.Configs{}},

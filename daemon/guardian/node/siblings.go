@@ -42,7 +42,7 @@ func (opt *Options) ChooseRunDir(usual string, role Role) {
 	}
 	unlock := lockChoice(usual)
 	defer unlock()
-	for _, dir := range runDirsIn(usual) {
+	for _, dir := range RunDirsIn(usual) {
 		if isInUse(dir) && !opt.mayRunBeside(dir, usual) {
 			opt.RunDir = dir // where Run refuses it
 			return
@@ -79,8 +79,8 @@ func (opt *Options) mayRunBeside(dir, usual string) bool {
 	return isFirstApart && !wouldCompete
 }
 
-// runDirsIn returns the usual run directory, and then those of the siblings.
-func runDirsIn(usual string) []string {
+// RunDirsIn returns the usual run directory, and then those of the siblings.
+func RunDirsIn(usual string) []string {
 	dirs := []string{usual}
 	entries, _ := os.ReadDir(usual) // it may not exist
 	for _, e := range entries {
@@ -144,7 +144,7 @@ func tableName(configured, runDir string) string {
 // RunDirOf returns the run directory of the daemon for a configuration file. That is the usual one, unless
 // a sibling has the file.
 func RunDirOf(usual, configFile string) string {
-	for _, dir := range runDirsIn(usual) {
+	for _, dir := range RunDirsIn(usual) {
 		if id, isRecorded := readIdentity(dir); isRecorded && isSameFile(id.ConfigFile, absolute(configFile)) {
 			return dir
 		}
