@@ -47,16 +47,15 @@ func TestForeignClaimIsAnsweredAndNamed(t *testing.T) {
 	w.again(a, p, before, "10.9.0.100 is also claimed by "+thief.MAC(0).String()+" on eth0")
 }
 
-// Caches keep the last claim of a burst, so the holder must announce after it. Each ARP request of
-// the thief is another claim.
+// Caches keep the last claim of a burst, so the holder must announce after it.
 func TestHolderAnnouncesLastAfterABurstOfClaims(t *testing.T) {
 	t.Parallel()
+	lab.Require(t, lab.Keepalived)
 	w, _, p, before := announcer(t)
 	thief := w.host("thief", "eth0", "10.9.0.66/24")
-	w.run(thief, "ip", "addr", "add", pairVIP+"/24", "dev", "eth0")
-	_, _ = w.code(thief, "sh", "-c", "for n in 71 72 73 74 75; do ping -c1 -W1 -I "+pairVIP+" 10.9.0.$n & done; wait")
-	w.run(thief, "ip", "addr", "del", pairVIP+"/24", "dev", "eth0")
-	w.eventually("a second announcement", func() bool { return w.announced(before, "n1", mustAddr(pairVIP)) > 1 }, p.Output)
+	w.keepalived(thief, quick("VI_2", 52, 100, "garp_master_delay 0", pairVIP+"/24"))
+	w.eventually("five claims", func() bool { return w.announced(before, "thief", mustAddr(pairVIP)) >= 5 }, p.Output)
+	w.eventually("n1 to announce last", func() bool { return w.lastAnnouncer(mustAddr(pairVIP)) == "n1" }, p.Output)
 }
 
 // A process that stalled for as long as the backups wait announces again, because a backup may have
@@ -234,4 +233,25 @@ func TestUnicastSourceIsAnnouncedWhenTheLinkReturns(t *testing.T) {
 		w.undo(fault)
 		w.eventually(program+" to announce its own address", func() bool { return w.announced(before, "n1", mustAddr("10.9.0.1")) > 0 }, p.Output)
 	}
+}
+
+// Hosts reload in a row, and an address moves between their instances. Its previous holder defends it
+// meanwhile, but clients must end up at the new one.
+func TestNewHolderAnnouncesLastAfterALateReload(t *testing.T) {
+	t.Parallel()
+	const (
+		moved = "10.9.0.102"
+		quiet = "garp_master_delay 0\n    garp_master_repeat 1"
+	)
+	w := newWorld(t)
+	a, b := w.host("n1", "eth0", "10.9.0.1/24"), w.host("n2", "eth0", "10.9.0.2/24")
+	previous := w.keepmesh(a, quick("VI_1", 51, 100, quiet, "10.9.0.100/24", moved+"/24"))
+	next := w.keepmesh(b, quick("VI_2", 52, 100, quiet, "10.9.0.101/24"))
+	w.holds(moved, "n1")
+	w.holds("10.9.0.101", "n2")
+	w.reload(b, next, quick("VI_2", 52, 100, quiet, "10.9.0.101/24", moved+"/24"))
+	w.says(previous, "address conflict")
+	w.reload(a, previous, quick("VI_1", 51, 100, quiet, "10.9.0.100/24"))
+	w.holds(moved, "n2")
+	w.eventually("n2 to announce last", func() bool { return w.lastAnnouncer(mustAddr(moved)) == "n2" }, next.Output)
 }

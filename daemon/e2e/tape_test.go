@@ -163,6 +163,19 @@ func (p *tape) announced(after time.Duration, host string, addr netip.Addr) int 
 	return n
 }
 
+// lastAnnouncer returns the host that has sent the last gratuitous ARP for an address, or "".
+func (p *tape) lastAnnouncer(addr netip.Addr) (host string) {
+	p.sniffer.Flush()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, g := range p.garps {
+		if g.Addr == addr {
+			host = g.Host
+		}
+	}
+	return host
+}
+
 // advertisesAlone checks that only host advertised a VRID between two times, and never paused for more than
 // 1.5 s.
 func (p *tape) advertisesAlone(t *testing.T, from, to time.Duration, host string, vrid uint8) {
