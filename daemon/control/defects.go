@@ -24,6 +24,18 @@ const maxDefects = 10
 // and keys are looked up only then, so repairing them changes nothing by itself.
 const reloadAdvice = ". After the fix, run `keepmesh reload` on each affected node"
 
+// repairAdvice ends the alarm about an error with this origin. A reload does not read a file in place of a
+// pushed version.
+func repairAdvice(origin settings.Origin) string {
+	switch origin {
+	case settings.PushedText:
+		return ". Fix it with `keepmesh config edit`"
+	case settings.PushedOnHost:
+		return ". Change the version with `keepmesh config edit`, or repair each affected host and run `keepmesh reload` there"
+	}
+	return reloadAdvice
+}
+
 // lastsUntilReload reports whether a defect outlasts a repair of the host. One about an interface ends by
 // itself, and a flaw needs another configuration.
 func lastsUntilReload(d *settings.Defect) bool { return d.Interface == "" && d.Flaw == nil }
@@ -45,7 +57,7 @@ func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 	}
 	open := p.openDefects()
 	for _, d := range open[:min(len(open), maxDefects)] {
-		warn(d.Text+phrase.Either(lastsUntilReload(&d), reloadAdvice, ""), d.File)
+		warn(d.Text+phrase.Either(lastsUntilReload(&d), repairAdvice(d.Origin), ""), d.File)
 		if a := &out[len(out)-1]; d.Flaw != nil {
 			a.Reason, a.Kind = d.Flaw.Reason, phrase.Either(d.Flaw.Runs, status.OfService, a.Kind)
 		}

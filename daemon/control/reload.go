@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
@@ -30,7 +31,7 @@ func (p *process) handleReloaded(m *ipc.Reloaded) {
 	p.alarms.Clear("reload")
 	at := time.Now()
 	for n, e := range configErrors(m) {
-		p.alarms.Raise(fmt.Sprintf("reload %04d", n), status.NewAlarm(status.OfReload, e.Text+reloadAdvice).WithTry(checkCommandFor(e.File)).WithTime(at))
+		p.alarms.Raise(fmt.Sprintf("reload %04d", n), status.NewAlarm(status.OfReload, e.Text+repairAdvice(settings.Origin(e.Origin))).WithTry(checkCommandFor(e.File)).WithTime(at))
 	}
 }
 

@@ -16,6 +16,8 @@ type Version struct {
 	VRRP    settings.VRRP
 	Control settings.Control
 	Summary string // "3 instances, 2 problems"
+	// Problems lists the first of the problems that Summary counts, except those in Mistakes.
+	Problems []string
 	// Mistakes lists the parts that keep their previous configuration, because an error in the file
 	// would have removed an address or a server.
 	Mistakes  []ipc.ConfigError

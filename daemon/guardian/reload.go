@@ -41,7 +41,7 @@ func (g *Guardian) reload() {
 	requests := g.requests
 	g.requests = nil
 	err := g.follow(g.opt.Load)
-	g.outcome = &ipc.Reloaded{IDs: requests, Mistakes: g.version.Mistakes, Summary: g.version.Summary}
+	g.outcome = &ipc.Reloaded{IDs: requests, Mistakes: g.version.Mistakes, Summary: g.version.Summary, Problems: g.version.Problems}
 	if err != nil {
 		g.outcome.Err = err.Error()
 		if e, ok := errors.AsType[*FileError](err); ok {

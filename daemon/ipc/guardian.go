@@ -126,6 +126,7 @@ type Reloaded struct {
 	ErrFile  string        `json:"ErrFile,omitempty"` // the file that Err is about, if known
 	Mistakes []ConfigError `json:"Mistakes,omitempty"`
 	Summary  string        `json:"Summary"`
+	Problems []string      `json:"Problems,omitempty"` // see guardian.Version
 }
 
 // ConfigError is a reason why a part of the running configuration differs from its file.
@@ -133,7 +134,8 @@ type ConfigError struct {
 	Text string `json:"Text"`
 	File string `json:"File,omitempty"` // the file with the error, if known
 	// Key identifies the error regardless of its line, so that two versions can be compared.
-	Key string `json:"Key"`
+	Key    string `json:"Key"`
+	Origin string `json:"Origin,omitempty"` // a settings.Origin
 }
 
 // KeyRefusedMesh is the ConfigError.Key of a mesh.conf that a reload has ignored. Only an operator's reload

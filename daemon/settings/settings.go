@@ -223,8 +223,18 @@ type Defect struct {
 	File      string // the file with the error, if known
 	Interface string // if set, the defect lasts only while this interface is missing
 	// Flaw is set for a defect that the verdict in status counts.
-	Flaw *Flaw
+	Flaw   *Flaw
+	Origin Origin
 }
+
+// Origin says where an error in the configuration has to be fixed. It is empty for the node's own file.
+type Origin string
+
+// The origins of an error in a pushed version.
+const (
+	PushedText   Origin = "pushed_text"    // every host has the error
+	PushedOnHost Origin = "pushed_on_host" // this host may lack something, such as a script
+)
 
 // Flaw says how a Defect keeps instances from doing their job.
 type Flaw struct {

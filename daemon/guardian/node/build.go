@@ -38,6 +38,8 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 		v.Mistakes = limited(slices.Concat(p.mistakes, causes, weakened(c)))
 	}
 	v.Control.Defects = defects(v, c, p.problems, notes, halves{vrrp: l.runsVRRP(in.mesh), lvs: !l.opt.NoLVS})
+	setOrigins(v, in, p.problems)
+	v.Problems = otherProblems(p.problems, v.Mistakes)
 	if p.forWitness {
 		stripForWitness(v)
 	}

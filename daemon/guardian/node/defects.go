@@ -85,3 +85,26 @@ func weakened(c *config.Config) (out []ipc.ConfigError) {
 	}
 	return out
 }
+
+// Limits of the problems in the outcome of a reload, which is one message too.
+const maxProblems, maxProblemLength = 20, 1000
+
+// otherProblems describes the errors and warnings that are not among the mistakes.
+func otherProblems(problems []config.Problem, mistakes []ipc.ConfigError) (out []string) {
+	more := 0
+	for n := range problems {
+		p := &problems[n]
+		if p.Severity == config.Note || slices.ContainsFunc(mistakes, func(e ipc.ConfigError) bool { return e.Key == p.Key() }) {
+			continue
+		}
+		if len(out) == maxProblems {
+			more++
+			continue
+		}
+		out = append(out, fmt.Sprintf("%s: %.*s", p.Severity, maxProblemLength, p))
+	}
+	if more > 0 {
+		out = append(out, fmt.Sprintf("and %d more; keepmesh check lists them", more))
+	}
+	return out
+}
