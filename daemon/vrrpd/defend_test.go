@@ -71,8 +71,10 @@ func TestClaimOfASuccessorIsNotAnswered(t *testing.T) {
 }
 
 // exchangeClaims lets two masters defend an address, until the previous holder releases it after the
-// given time. It returns how long its last announcement stays unanswered.
-func exchangeClaims(previous, successor *instance, late time.Duration) time.Duration {
+// given time. The successor also gains a second address, from another host that is just as late. It
+// returns how long the last announcement of the previous holder stays unanswered.
+func exchangeClaims(late time.Duration) time.Duration {
+	previous, successor := &instance{}, &instance{}
 	began := vrrp.Instant(time.Hour)
 	claim := netif.Claim{VIP: netip.MustParseAddr("10.0.0.100")}
 	answer := func(i *instance, claimed vrrp.Instant) vrrp.Instant {
@@ -81,10 +83,11 @@ func exchangeClaims(previous, successor *instance, late time.Duration) time.Dura
 		i.noteDefence(d.at, &d)
 		return d.at
 	}
-	successor.expectPreviousHolder(began, addressesByDev{{"eth0", []netip.Addr{claim.VIP}}})
+	successor.expectPreviousHolder(began, addressesByDev{{"eth0", []netip.Addr{claim.VIP, claim.VIP.Next()}}})
 	var unanswered time.Duration
 	for claimed := answer(previous, began); claimed.Sub(began) < late; {
 		answered := answer(successor, claimed)
+		successor.answered++ // for the second address
 		unanswered = answered.Sub(claimed)
 		claimed = answer(previous, answered)
 	}
@@ -93,9 +96,7 @@ func exchangeClaims(previous, successor *instance, late time.Duration) time.Dura
 
 func TestSuccessorAnswersLastAfterALateReload(t *testing.T) {
 	for late := 100 * time.Millisecond; late < 30*time.Second; late += 100 * time.Millisecond {
-		// The successor has just defended another address against the same push.
-		successor := &instance{answered: claimsBeforeBackoff, conflictAt: vrrp.Instant(time.Hour)}
-		if wait := exchangeClaims(&instance{}, successor, late); wait == 0 || wait > claimGap {
+		if wait := exchangeClaims(late); wait == 0 || wait > claimGap {
 			t.Fatalf("if the previous holder is %s late, the successor answers after %s", late, wait)
 		}
 	}
