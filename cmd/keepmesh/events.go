@@ -76,16 +76,18 @@ func eventsCommand() *cobra.Command {
 			}
 			return printEvents(cmd, sorter.Add(e)...)
 		}
-		if local {
-			err = daemon(cmd).NodeEvents(ctx, from, follow, each)
-		} else {
-			missing := noteMissingLogs(ctx, cmd, about)
-			err = daemon(cmd).EventsAndGaps(ctx, from, follow, each, func(node string) {
-				if !slices.Contains(missing, node) {
-					noteIncompleteLog(cmd, node)
-				}
-			})
+		var missing []string
+		if !local {
+			missing = noteMissingLogs(ctx, cmd, about)
 		}
+		err = daemon(cmd).ReadEvents(ctx, client.EventQuery{From: from, Follow: follow, IsLocal: local}, each, func(gap client.EventGap) {
+			switch {
+			case !gap.LostUntil.IsZero():
+				noteOverwrittenLog(cmd, gap)
+			case !slices.Contains(missing, gap.Node):
+				noteIncompleteLog(cmd, gap.Node)
+			}
+		})
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			err = errors.New("the daemon has stopped or restarted; run the command again to continue")
 		}
@@ -136,6 +138,11 @@ func noteMissingLogs(ctx context.Context, cmd *cobra.Command, about *subject) (n
 func noteIncompleteLog(cmd *cobra.Command, node string) {
 	fmt.Fprintf(cmd.ErrOrStderr(), "note: the log of %s is incomplete, because that node did not send all of it in time; "+
 		"repeat the command, or run it on %[1]s with --local\n", termtext.Line(node))
+}
+
+func noteOverwrittenLog(cmd *cobra.Command, gap client.EventGap) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "note: the log of %s is incomplete until %s, because newer events have overwritten older ones\n",
+		termtext.Line(gap.Node), eventTime(gap.LostUntil))
 }
 
 // subject selects the events to print. A nil subject selects all.

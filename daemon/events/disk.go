@@ -61,7 +61,7 @@ func (l *Log) Keep(dir string, fail func(error)) error {
 	if l.next = uint64(max(0, l.clock().Wall.UnixMilli())); l.next <= last {
 		l.next = last + maxLostEvents
 	}
-	l.disk = d
+	l.disk, l.lastUnsaved = d, 0
 	for _, e := range own {
 		l.putLocked(e)
 	}
@@ -119,9 +119,20 @@ func (l *Log) Close() {
 	}
 }
 
-// readAll reads the older file and then the newer. It skips a line that a crash has truncated.
+// readAll is readStored for the events alone.
 func readAll(dir string, failed *error) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
+		for e := range readStored(dir, failed) {
+			if !yield(e.Event) {
+				return
+			}
+		}
+	}
+}
+
+// readStored reads the older file and then the newer. It skips a line that a crash has truncated.
+func readStored(dir string, failed *error) iter.Seq[stored] {
+	return func(yield func(stored) bool) {
 		var files []*os.File
 		// Open the newer file first. If it is rotated in between, it is read twice rather than
 		// missed.
@@ -144,7 +155,7 @@ func readAll(dir string, failed *error) iter.Seq[Event] {
 				}
 				e.Event.boot, e.Event.up = e.Boot, e.Up
 				e.FillLegacy()
-				if !yield(e.Event) {
+				if !yield(e) {
 					return
 				}
 			}
@@ -159,6 +170,7 @@ func (d *disk) write() {
 	var f *os.File
 	var size int64
 	var lastError string
+	var lastAt time.Time         // of the last event that was written
 	var syncDue <-chan time.Time // nil while all events are on disk, so that an idle node does not wake up
 	for {
 		var err error
@@ -171,8 +183,13 @@ func (d *disk) write() {
 				return
 			}
 			if f, size, err = d.open(f, size); err == nil {
+				entry := stored{Event: e, Boot: e.boot, Up: e.up}
+				if size == 0 {
+					entry.Previous = lastAt
+				}
+				lastAt = e.At
 				var n int
-				n, err = f.Write(line(e))
+				n, err = f.Write(entry.line())
 				size += int64(n)
 				if syncDue == nil {
 					syncDue = time.After(syncDelay)
@@ -196,10 +213,13 @@ type stored struct {
 	Event
 	Boot string        `json:"boot,omitempty"`
 	Up   time.Duration `json:"up_ns,omitempty"`
+	// Previous is set in the first line after a rotation, to the time of the event before. If the oldest
+	// line has it, the file with that event has been overwritten. Earlier releases do not write it.
+	Previous time.Time `json:"previous,omitzero"`
 }
 
-func line(e Event) []byte {
-	b, err := json.Marshal(stored{e, e.boot, e.up})
+func (e *stored) line() []byte {
+	b, err := json.Marshal(e)
 	if err != nil {
 		return nil // a time beyond the year 9999
 	}

@@ -38,6 +38,9 @@ type Log struct {
 	disk   *disk // nil before Keep and after Close
 	kinds  map[string]uint64
 	clock  func() clock.Time
+
+	lastUnsaved uint64 // the Seq of the last event that the disk has not taken
+	lastLost    Event  // the last event that has left the memory while some were unsaved; zero if none has
 }
 
 // NewLog returns an empty log in memory.
@@ -68,15 +71,46 @@ func (l *Log) putLocked(e Event) {
 	e.Seq = l.next
 	l.next++
 	if len(l.events) == capacity {
+		if l.events[0].Seq <= l.lastUnsaved {
+			l.lastLost = l.events[0]
+		}
 		l.events = l.events[1:]
 	}
 	l.events = append(l.events, e)
+	var queue chan Event // nil takes nothing
 	if l.disk != nil {
-		select {
-		case l.disk.queue <- e:
-		default:
-		}
+		queue = l.disk.queue
 	}
+	select {
+	case queue <- e:
+	default:
+		l.lastUnsaved = e.Seq
+	}
+}
+
+// LostUntil returns the time of the last event that newer ones have displaced, or zero if there is none.
+// It reads the disk.
+func (l *Log) LostUntil() (until time.Time) {
+	l.mu.Lock()
+	lost, disk := l.lastLost, l.disk
+	l.mu.Unlock()
+	now := l.clock()
+	if lost.Seq != 0 {
+		until = lost.corrected(now).At
+	}
+	if disk == nil {
+		return until
+	}
+	for oldest := range readStored(disk.dir, new(error)) {
+		if !oldest.Previous.IsZero() {
+			previous := oldest.Previous.Add(oldest.corrected(now).At.Sub(oldest.At))
+			if previous.After(until) {
+				until = previous
+			}
+		}
+		break
+	}
+	return until
 }
 
 // Since returns the events with a Seq above seq that happened at or after from, oldest first, and a

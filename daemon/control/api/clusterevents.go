@@ -33,12 +33,20 @@ func (s *Server) serveClusterEvents(w http.ResponseWriter, r *http.Request) {
 	out := newEventWriter(w, r, &q)
 	progress := clusterStream{at: q.after.copyFrom(q.from), out: out}
 	incomplete := func(string) {}
-	if r.Header.Get("Prefer") == client.PreferGaps && !out.sse {
-		incomplete = out.writeGap
+	var overwritten sync.Map // of client.EventGap, because only this goroutine may write
+	if out.wantsGaps {
+		incomplete = func(node string) { out.writeGap(client.EventGap{Node: node}) }
+		q.overwritten = func(gap client.EventGap) { overwritten.Store(gap.Node, gap) }
 	}
 	for e := range s.pastEvents(ctx, q, incomplete) {
 		if progress.write(e) != nil {
 			return
+		}
+	}
+	s.writeOwnGap(out, q.from)
+	for _, value := range overwritten.Range {
+		if gap, isGap := value.(client.EventGap); isGap {
+			out.writeGap(gap)
 		}
 	}
 	out.flush()
@@ -254,6 +262,9 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 	if err != nil {
 		return err
 	}
+	if q.overwritten != nil {
+		req.Header.Set("Prefer", client.PreferGaps) // a node of an earlier release ignores it
+	}
 	sent := time.Now()
 	res, err := c.Do(req)
 	if err != nil {
@@ -267,10 +278,18 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 	scan := bufio.NewScanner(res.Body)
 	scan.Buffer(nil, 1<<20)
 	for scan.Scan() {
-		var e events.Event
-		if err := json.Unmarshal(scan.Bytes(), &e); err != nil {
+		var line struct {
+			events.Event
+			LostUntil time.Time `json:"lost_until"` // see client.EventGap
+		}
+		if err := json.Unmarshal(scan.Bytes(), &line); err != nil {
 			return fmt.Errorf("reading an event of %s: %w", addr, err)
 		}
+		if !line.LostUntil.IsZero() && q.overwritten != nil {
+			q.overwritten(client.EventGap{Node: n.Name, LostUntil: line.LostUntil.Add(offset)})
+			continue
+		}
+		e := line.Event
 		e.FillLegacy()
 		e.At, e.Log = e.At.Add(offset), n.Name
 		if err := emit(e); err != nil {

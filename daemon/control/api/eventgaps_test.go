@@ -7,9 +7,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -34,6 +37,43 @@ func TestGapsAreSentOnlyOnRequest(t *testing.T) {
 		s.serveClusterEvents(w, r)
 		if got := w.Body.String(); got != want {
 			t.Errorf("Prefer: %s: got %q, want %q", prefer, got, want)
+		}
+	}
+}
+
+// nodeWithPeer reaches one peer, whose API is a handler.
+type nodeWithPeer struct {
+	fakeNode
+	peer *httptest.Server
+}
+
+func (n *nodeWithPeer) Peers() (mesh.View, *http.Transport) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", n.peer.Listener.Addr().String())
+	}
+	nodes := []mesh.Node{{UUID: "b", Name: "lb2", Status: mesh.Alive, Addr: netip.MustParseAddrPort("192.0.2.2:7946")}}
+	return mesh.View{Nodes: nodes}, &http.Transport{DialContext: dial, DialTLSContext: dial}
+}
+
+func TestOverwrittenEventsOfThePeriodAreAGap(t *testing.T) {
+	full := newServer(new(fakeNode))
+	full.events = events.NewLog()
+	full.events.Add(events.Event{At: time.Now().Add(-time.Hour)})
+	for range 4096 {
+		full.events.Add(events.Event{At: time.Now().Add(-time.Minute)})
+	}
+	peer := httptest.NewServer(full.PeerHandler())
+	defer peer.Close()
+	other := newServer(new(fakeNode))
+	other.node = &nodeWithPeer{peer: peer}
+	for name, serve := range map[string]http.HandlerFunc{"local": full.serveEvents, "own": full.serveClusterEvents, "a peer's": other.serveClusterEvents} {
+		for age, want := range map[string]int{"2h": 1, "30m": 0} {
+			r, w := httptest.NewRequest(http.MethodGet, "/?age="+age, nil), httptest.NewRecorder()
+			r.Header.Set("Prefer", client.PreferGaps)
+			serve(w, r)
+			if got := strings.Count(w.Body.String(), "lost_until"); got != want {
+				t.Errorf("%s log for %s: got %d gaps, want %d", name, age, got, want)
+			}
 		}
 	}
 }

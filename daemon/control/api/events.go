@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/events"
 )
@@ -18,6 +19,9 @@ type eventQuery struct {
 	from   time.Time
 	follow bool
 	kind   string // empty for all kinds
+	// overwritten, unless it is nil, gets the gap of each other node that has overwritten events since from.
+	// Any goroutine may call it.
+	overwritten func(client.EventGap)
 }
 
 // parseEventQuery reads the query, and the Last-Event-ID header of a browser that reconnects.
@@ -56,7 +60,18 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out := newEventWriter(w, r, &q)
+	s.writeOwnGap(out, q.from)
 	_ = s.ownEvents(r.Context(), q, func(e events.Event) error { return out.write(e, strconv.FormatUint(e.Seq, 10)) }, out.flush)
+}
+
+// writeOwnGap tells a client that wants to know if this node has overwritten events since from.
+func (s *Server) writeOwnGap(out *eventWriter, from time.Time) {
+	if !out.wantsGaps || from.IsZero() {
+		return
+	}
+	if until := s.events.LostUntil(); !until.Before(from) {
+		out.writeGap(client.EventGap{Node: s.node.Name(), LostUntil: until})
+	}
 }
 
 // ownEvents calls emit for each of this node's events, and caughtUp whenever there are no more for

@@ -14,9 +14,10 @@ import (
 // eventWriter writes events as one JSON object per line, or as server-sent events for a browser.
 // Output is buffered until flush.
 type eventWriter struct {
-	w   http.ResponseWriter
-	c   *http.ResponseController
-	sse bool
+	w         http.ResponseWriter
+	c         *http.ResponseController
+	sse       bool
+	wantsGaps bool // the client has asked for client.EventGap lines
 }
 
 // eventWriteTimeout is how long a client may take to read each write. It replaces the server's
@@ -26,6 +27,7 @@ const eventWriteTimeout = time.Minute
 // newEventWriter sends the response header. Server-sent events imply q.follow.
 func newEventWriter(w http.ResponseWriter, r *http.Request, q *eventQuery) *eventWriter {
 	out := &eventWriter{w: w, c: http.NewResponseController(w), sse: strings.Contains(r.Header.Get("Accept"), "text/event-stream")}
+	out.wantsGaps = r.Header.Get("Prefer") == client.PreferGaps && !out.sse
 	kind := "application/x-ndjson"
 	if out.sse {
 		kind, q.follow = "text/event-stream", true
@@ -57,7 +59,7 @@ func (out *eventWriter) write(e events.Event, id string) error {
 }
 
 // writeGap tells the client that it does not get all past events of a node.
-func (out *eventWriter) writeGap(node string) {
+func (out *eventWriter) writeGap(gap client.EventGap) {
 	_ = out.c.SetWriteDeadline(time.Now().Add(eventWriteTimeout))
-	_ = json.NewEncoder(out.w).Encode(client.EventGap{Node: node}) // the next write notices a lost client
+	_ = json.NewEncoder(out.w).Encode(gap) // the next write notices a lost client
 }
