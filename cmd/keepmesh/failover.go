@@ -53,9 +53,7 @@ func failoverCommand() *cobra.Command {
 			for _, n := range plan.Notes {
 				fmt.Fprintln(w, "note: "+n)
 			}
-			for _, m := range plan.Moves {
-				fmt.Fprintf(w, "%s: %s -> %s\n", m.Instance, m.From, m.To)
-			}
+			printFailoverPlan(w, plan.Moves)
 		}
 		switch {
 		case dryRun && inJSON(cmd):
@@ -82,25 +80,6 @@ func failoverCommand() *cobra.Command {
 		})
 	}
 	return cmd
-}
-
-// printHandedOver prints when each address was released and when its successor replied.
-func printHandedOver(w io.Writer, done []client.HandedOver) {
-	const clock = "15:04:05.000"
-	for _, h := range done {
-		if gap, ok := h.Gap(); ok {
-			own := ""
-			if h.Skew > 0 && gap >= h.Skew { // a member of the mesh does not wait that long
-				own = fmt.Sprintf(", including %d ms of VRRP's own delay", h.Skew.Milliseconds())
-			}
-			fmt.Fprintf(w, "%s: %s released the address at %s, %s answered at %s (no holder for %d ms%s)\n",
-				h.Instance, h.From, h.Released.Local().Format(clock), orSomebody(h.To), h.Reached.Local().Format(clock), gap.Milliseconds(), own)
-		} else if h.Released.IsZero() {
-			fmt.Fprintf(w, "%s: %s took over from %s; the gap was not measured (%s)\n", h.Instance, orSomebody(h.To), h.From, h.Problem)
-		} else {
-			fmt.Fprintf(w, "%s: %s released the address at %s; the gap was not measured (%s)\n", h.Instance, h.From, h.Released.Local().Format(clock), h.Problem)
-		}
-	}
 }
 
 func orSomebody(name string) string { return cmp.Or(name, "another router") }

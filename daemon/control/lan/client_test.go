@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -153,16 +152,23 @@ func TestHandoverIsTimedByTheAnnouncement(t *testing.T) {
 		p := &pacedProber{Socket: s, client: n.client()}
 		soon, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := FirstAnswer(soon, p, vip); !errors.Is(err, ErrSilent) {
-			t.Errorf("a client's request counts: %v", err)
+		if got := FirstAnswers(soon, p, []netip.Addr{vip})[vip]; !errors.Is(got.Err, errUnprobed) {
+			t.Errorf("a client's request counts: %v", got)
 		}
 		s.waiting = []netif.Seen{{Sender: vip, Target: vip, MAC: mac(2)}}
-		if at, err := FirstAnswer(t.Context(), p, vip); err != nil || time.Since(at) > readEvery || len(n.probes) > 0 {
-			t.Errorf("%v, %v after %d probes", at, err, len(n.probes))
+		if got := FirstAnswers(t.Context(), p, []netip.Addr{vip})[vip]; got.Err != nil || time.Since(got.At) > readEvery || len(n.probes) > 0 {
+			t.Errorf("%v after %d probes", got, len(n.probes))
 		}
-		n.replies = func(_, _ netip.Addr) bool { return true }
-		if _, err := FirstAnswer(t.Context(), p, vip); err != nil || !slices.ContainsFunc(n.probes, func(x probe) bool { return x.target == vip }) {
-			t.Errorf("a successor that announces nothing: %v", err)
+		s.waiting, p.isLossy = []netif.Seen{{Sender: vip, Target: vip, MAC: mac(2)}}, true
+		if got := FirstAnswers(t.Context(), p, []netip.Addr{vip})[vip]; !errors.Is(got.Err, errDropped) {
+			t.Errorf("an announcement after a dropped packet: %v", got)
+		}
+		n.replies = func(_, target netip.Addr) bool { return target == vip }
+		later, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		got := FirstAnswers(later, p, []netip.Addr{holder, vip})
+		if !errors.Is(got[vip].Err, errUnannounced) || !errors.Is(got[holder].Err, ErrSilent) {
+			t.Errorf("a successor that announces nothing, and an address without one: %v", got)
 		}
 	})
 }
@@ -187,7 +193,7 @@ func TestAnnouncementFromTheVirtualMACIsSeen(t *testing.T) {
 		defer p.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := FirstAnswer(ctx, p, address); err != nil {
+		if err := FirstAnswers(ctx, p, []netip.Addr{address})[address].Err; err != nil {
 			t.Error(err)
 		}
 	})

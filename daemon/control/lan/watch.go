@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -12,24 +14,35 @@ import (
 
 // Prober listens on a LAN, and probes it when the budget allows.
 type Prober interface {
-	// Probe sends a probe for a floating address if the port has a free slot, and else nothing.
-	Probe(netip.Addr) error
+	// Probe sends a probe for a floating address if the port has a free slot, and reports whether it has.
+	Probe(netip.Addr) (isSent bool, err error)
 	Drain(func(netif.Seen)) error
+	// HasDropped reports whether a packet has been lost, because they arrived faster than they were read.
+	HasDropped() bool
 	Close() error
 }
 
-// Open returns a Prober for the first address of an instance.
-func (c *Client) Open(i *ipc.InstanceStatus) (Prober, netip.Addr, error) {
+// WatchedAddress returns the address by which an instance is watched, which is its first.
+func WatchedAddress(i *ipc.InstanceStatus) (netip.Addr, error) {
 	vips := i.VIPPrefixes()
 	if len(vips) == 0 {
-		return nil, netip.Addr{}, errors.New("it has no address")
+		return netip.Addr{}, errors.New("it has no address")
 	}
-	snap, address := c.snapshot(), vips[0].Addr()
+	return vips[0].Addr(), nil
+}
+
+// Open returns a Prober for the WatchedAddress of an instance. It also hears the announcements of the
+// others, which must have the same Interface and family. It has one socket for each interface.
+func (c *Client) Open(i *ipc.InstanceStatus, others ...*ipc.InstanceStatus) (Prober, netip.Addr, error) {
+	address, err := WatchedAddress(i)
+	if err != nil {
+		return nil, address, err
+	}
+	snap := c.snapshot()
 	p := &pacedProber{client: c, link: Link(&snap, i.Interface)}
 	if p.link.NoARP {
 		return nil, address, ErrNoARP
 	}
-	var err error
 	if c.Support(LAN{i.Interface, address.Is6()}) == ZeroDropped {
 		if p.source, err = sourceFor(&snap, &p.link, address, false); err != nil {
 			return nil, address, err
@@ -38,8 +51,20 @@ func (c *Client) Open(i *ipc.InstanceStatus) (Prober, netip.Addr, error) {
 	if p.Socket, err = c.open(i.Interface, address.Is6()); err != nil {
 		return nil, address, err
 	}
-	if own := snap.Named(i.Name); own != nil && own.Interface != i.Interface { // i is from Outside
-		p.virtual, _ = c.open(own.Interface, address.Is6()) // without it, probes find the successor later
+	if len(others) > 0 {
+		enlargeBuffer(p.Socket, len(others))
+	}
+	isOpen := map[string]bool{i.Interface: true}
+	for _, x := range append(slices.Clip(others), i) {
+		own := snap.Named(x.Name)
+		if own == nil || isOpen[own.Interface] {
+			continue
+		}
+		// x is from Outside. Without this socket, probes find the successor later.
+		isOpen[own.Interface] = true
+		if s, err := c.open(own.Interface, address.Is6()); err == nil {
+			p.virtual = append(p.virtual, s)
+		}
 	}
 	return p, address, nil
 }
@@ -49,15 +74,16 @@ type pacedProber struct {
 	client *Client
 	link   ipc.LinkStatus
 	source netip.Addr // zero: 0.0.0.0
-	// virtual listens on the instance's virtual interface, if it has one. The kernel delivers a
-	// broadcast from the shared virtual MAC address there, and not to the interface below.
-	virtual Socket
+	// virtual listens on the virtual interfaces of the instances. The kernel delivers a broadcast from
+	// the shared virtual MAC address there, and not to the interface below.
+	virtual []Socket
+	isLossy bool // Socket has dropped a packet
 }
 
 func (p *pacedProber) Drain(see func(netif.Seen)) error {
-	if p.virtual != nil {
+	for _, s := range p.virtual {
 		// The interface may have been removed; the one below decides about errors.
-		_ = p.virtual.Drain(func(x netif.Seen) {
+		_ = s.Drain(func(x netif.Seen) {
 			if x.IsMine && x.Sender == x.Target { // a packet socket does not receive what this host sends
 				x.IsMine = false
 				see(x)
@@ -67,18 +93,25 @@ func (p *pacedProber) Drain(see func(netif.Seen)) error {
 	return p.Socket.Drain(see)
 }
 
+func (p *pacedProber) HasDropped() bool {
+	p.isLossy = p.isLossy || hasNewDrops(p.Socket)
+	return p.isLossy
+}
+
 func (p *pacedProber) Close() error {
-	if p.virtual != nil {
-		defer p.virtual.Close()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, s := range p.virtual {
+		wg.Go(func() { _ = s.Close() }) // closing a packet socket is slow
 	}
 	return p.Socket.Close()
 }
 
-func (p *pacedProber) Probe(target netip.Addr) error {
+func (p *pacedProber) Probe(target netip.Addr) (isSent bool, err error) {
 	if p.client.takeSlot(&p.link, true) > 0 {
-		return nil
+		return false, nil
 	}
-	return p.ProbeFrom(p.source, target)
+	return true, p.ProbeFrom(p.source, target)
 }
 
 const (
@@ -86,8 +119,6 @@ const (
 	readEvery = 2 * time.Millisecond
 	// burstTime is the longest pause within one set of announcements.
 	burstTime = 100 * time.Millisecond
-	// announceWait is how long FirstAnswer waits for an announcement before it probes.
-	announceWait = 1500 * time.Millisecond
 )
 
 // Watch follows who has an address, by its announcements and by one probe a second.
@@ -99,7 +130,6 @@ type Watch struct {
 	Announced, Before time.Time
 
 	announcing time.Time // the last announcement
-	quietUntil time.Time // no probe is sent before
 	prober     Prober
 }
 
@@ -114,16 +144,11 @@ func (w *Watch) Close() { _ = w.prober.Close() }
 func (w *Watch) Until(ctx context.Context, limit time.Duration, done func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return w.until(ctx, 10, done)
-}
-
-func (w *Watch) until(ctx context.Context, reads int, done func() (bool, error)) error {
+	const reads = 10
 	tick := time.Tick(readEvery)
 	for n := 0; ; n++ {
-		if !time.Now().Before(w.quietUntil) {
-			if err := w.prober.Probe(w.Address); err != nil {
-				return err
-			}
+		if _, err := w.prober.Probe(w.Address); err != nil {
+			return err
 		}
 		select {
 		case <-tick:
@@ -141,26 +166,22 @@ func (w *Watch) until(ctx context.Context, reads int, done func() (bool, error))
 	}
 }
 
+// isAnnouncement reports whether a packet claims its address without having been asked.
+func isAnnouncement(x *netif.Seen) bool { return x.Sender == x.Target && !(x.IsReply && x.ToMe) }
+
+// isClaim reports whether a packet shows that another host has the address in its Sender.
+func isClaim(x *netif.Seen) bool { return !x.IsMine && (x.IsReply || isAnnouncement(x)) }
+
 func (w *Watch) see(x netif.Seen) {
-	announces := x.Sender == x.Target && !(x.IsReply && x.ToMe)
-	if x.IsMine || x.Sender != w.Address || !x.IsReply && !announces {
+	if x.Sender != w.Address || !isClaim(&x) {
 		return
 	}
 	now := time.Now()
-	if announces {
+	if isAnnouncement(&x) {
 		if x.MAC != w.By || now.Sub(w.announcing) > burstTime {
 			w.Announced, w.Before = now, w.Last
 		}
 		w.announcing = now
 	}
 	w.Last, w.By = now, x.MAC
-}
-
-// FirstAnswer returns when another host first announced the address. It probes only if no
-// announcement comes.
-func FirstAnswer(ctx context.Context, p Prober, address netip.Addr) (time.Time, error) {
-	w := NewWatch(p, address)
-	w.quietUntil = time.Now().Add(announceWait)
-	err := w.until(ctx, 1, func() (bool, error) { return !w.Last.IsZero(), nil })
-	return w.Last, err
 }

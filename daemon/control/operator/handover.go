@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -177,15 +178,17 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 	ctx, cancel := context.WithTimeout(ctx, arriveTime)
 	defer cancel()
 	resign := host.Resignation{Cause: order.Cause}
-	first := map[string]<-chan answer{}
+	var watched []*ipc.InstanceStatus
 	for _, name := range order.Instances {
 		if !holds(snap, name) {
 			continue // its provider has already moved it
 		}
-		if resign.Instances = append(resign.Instances, name); !snap.Named(name).Routed {
-			first[name] = o.firstAnswer(ctx, lan.Outside(snap, snap.Named(name)))
+		resign.Instances = append(resign.Instances, name)
+		if i := snap.Named(name); !i.Routed {
+			watched = append(watched, lan.Outside(snap, i))
 		}
 	}
+	first := o.watchSuccessors(ctx, watched)
 	if err := o.apply(ctx, resign); err != nil {
 		return nil, err
 	}
@@ -217,33 +220,59 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 		out = append(out, h)
 	}
 	for n := range out {
-		if answers := first[out[n].Instance]; answers != nil {
-			seen := <-answers
-			if out[n].Reached = seen.at; seen.err != nil {
-				out[n].Problem = seen.err.Error()
-			}
+		await := first[out[n].Instance]
+		if await == nil {
+			continue
+		}
+		seen := await()
+		out[n].Reached = seen.At
+		if seen.Err != nil {
+			out[n].Problem = seen.Err.Error()
 		}
 	}
 	return out, nil
 }
 
-type answer struct {
-	at  time.Time
-	err error
+// watchSuccessors listens for the announcements of the instances' successors, once on each LAN. It is
+// listening when it returns. The result has a function for each instance's name that waits for its answer.
+func (o *Operator) watchSuccessors(ctx context.Context, instances []*ipc.InstanceStatus) map[string]func() lan.Answer {
+	out := map[string]func() lan.Answer{}
+	byLAN := map[lan.LAN][]*ipc.InstanceStatus{}
+	addresses := map[lan.LAN][]netip.Addr{} // parallel to byLAN
+	for _, i := range instances {
+		address, err := lan.WatchedAddress(i)
+		if err != nil {
+			out[i.Name] = func() lan.Answer { return lan.Answer{Err: err} }
+			continue
+		}
+		on := lan.Target{Dev: i.Interface, Addr: address}.LAN()
+		byLAN[on] = append(byLAN[on], i)
+		addresses[on] = append(addresses[on], address)
+	}
+	for on, list := range byLAN {
+		await := o.watchLAN(ctx, list, addresses[on])
+		for n, i := range list {
+			out[i.Name] = func() lan.Answer { return await(addresses[on][n]) }
+		}
+	}
+	return out
 }
 
-// firstAnswer listens for the successor's announcement. It is listening when it returns.
-func (o *Operator) firstAnswer(ctx context.Context, i *ipc.InstanceStatus) <-chan answer {
-	out := make(chan answer, 1)
-	p, address, err := o.set.Open(i)
+// watchLAN is watchSuccessors for the instances of one LAN.
+func (o *Operator) watchLAN(ctx context.Context, instances []*ipc.InstanceStatus, addresses []netip.Addr) (await func(netip.Addr) lan.Answer) {
+	p, _, err := o.set.Open(instances[0], instances[1:]...)
 	if err != nil {
-		out <- answer{err: err}
-		return out
+		return func(netip.Addr) lan.Answer { return lan.Answer{Err: err} }
 	}
+	var answers map[netip.Addr]lan.Answer // valid once done is closed
+	done := make(chan struct{})
 	go func() {
 		defer p.Close()
-		at, err := lan.FirstAnswer(ctx, p, address)
-		out <- answer{at, err}
+		defer close(done)
+		answers = lan.FirstAnswers(ctx, p, addresses)
 	}()
-	return out
+	return func(address netip.Addr) lan.Answer {
+		<-done
+		return answers[address]
+	}
 }

@@ -132,10 +132,14 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 	out.Maintenance, out.Unsaved = &m.Maintenance, o.Unsaved()
 	if len(names) > 0 {
 		after := o.host.Status(ctx)
-		for n := range out.Done {
-			if found := after.Named(out.Done[n].Instance); len(found) > 0 {
-				out.Done[n].To = found[0].Owner + found[0].Master
+		holders := map[string]string{}
+		for i := range xslices.Refs(after.Instances) {
+			if _, isKnown := holders[i.Name]; !isKnown { // this node's instances come first
+				holders[i.Name] = i.Owner + i.Master
 			}
+		}
+		for n := range out.Done {
+			out.Done[n].To = holders[out.Done[n].Instance]
 		}
 	}
 	return out, nil
@@ -221,14 +225,26 @@ func (o *Operator) addressesWithServers(snap *ipc.Snapshot) []string {
 // heldHere returns the instances that this node holds. Without force, it fails if one has no
 // successor.
 func heldHere(s *status.Status, force bool) ([]string, error) {
+	groupOf := map[string]string{}
+	for _, g := range s.Groups {
+		for _, member := range g.Members {
+			groupOf[member] = g.Name
+		}
+	}
 	var names []string
+	isPlanned := map[string]bool{} // by sync group; the plan for one member covers all
 	for n := range s.Instances {
 		i := &s.Instances[n]
 		if !i.IsMaster() && !i.IsUnknown() { // an unknown one may be held by a slow vrrp process
 			continue
 		}
 		names = append(names, i.Name)
-		if err := failover.Followed(s, i.Name); err != nil && !force {
+		group := groupOf[i.Name]
+		if force || isPlanned[group] {
+			continue
+		}
+		isPlanned[group] = group != ""
+		if err := failover.Followed(s, i.Name); err != nil {
 			return nil, fmt.Errorf("%w; --force enters maintenance anyway, and takes the address back if no other node does", err)
 		}
 	}

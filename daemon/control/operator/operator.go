@@ -60,8 +60,9 @@ type Settings struct {
 	// Last returns the last snapshot of the vrrp process, and a channel that is closed by the next
 	// one. Every state change sends a snapshot.
 	Last func() (ipc.Snapshot, <-chan struct{})
-	Fail func(*ipc.Fail)                                           // makes this node's vrrp process fail, for a drill
-	Open func(*ipc.InstanceStatus) (lan.Prober, netip.Addr, error) // listens on the LAN for the first address of an instance
+	Fail func(*ipc.Fail) // makes this node's vrrp process fail, for a drill
+	// Open is lan.Client.Open.
+	Open func(*ipc.InstanceStatus, ...*ipc.InstanceStatus) (lan.Prober, netip.Addr, error)
 	Now  func() clock.Time
 	// EndStartupDelay makes this node's instances listen to adverts now.
 	EndStartupDelay func()

@@ -528,14 +528,15 @@ func (n *node) fail(f *ipc.Fail) {
 }
 
 // open returns the node's view of the LAN: the holder replies, unless it is the node itself.
-func (n *node) open(*ipc.InstanceStatus) (lan.Prober, netip.Addr, error) {
+func (n *node) open(*ipc.InstanceStatus, ...*ipc.InstanceStatus) (lan.Prober, netip.Addr, error) {
 	return sight{n}, netip.MustParseAddr(vip), nil
 }
 
 type sight struct{ n *node }
 
-func (s sight) Close() error           { return nil }
-func (s sight) Probe(netip.Addr) error { return nil }
+func (s sight) Close() error                   { return nil }
+func (s sight) Probe(netip.Addr) (bool, error) { return true, nil }
+func (s sight) HasDropped() bool               { return false }
 
 func (s sight) Drain(f func(netif.Seen)) error {
 	s.n.w.mu.Lock()
