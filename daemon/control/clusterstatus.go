@@ -168,6 +168,9 @@ func quorumOf(s *consensus.Status, leased bool) status.Quorum {
 	if !leased {
 		q.FailureTolerance = max(0, s.Able-s.Needed)
 	}
+	if !s.Quorum {
+		q.Unwritable = s.Alive - s.Able
+	}
 	var failing []string
 	for _, x := range s.Servers {
 		if x.Voter && x.Failing {

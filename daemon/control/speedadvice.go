@@ -29,13 +29,13 @@ func (p *process) speedWarnings(m *cluster.Member, c *config.Config, agreed *con
 		}
 		return &n
 	})
-	return translate.SpeedWarnings(c, agreed, func(speed timing.Speed, limit time.Duration, leased bool) []string {
+	return translate.SpeedWarnings(c, agreed, func(speed timing.Speed, interval, limit time.Duration, leased bool) []string {
 		switch {
 		case !leased && !cluster.IsPair(&view):
 			return []string{"failover_speed " + string(speed) + " has no effect without fencing_policy quorum, because the cluster has more than two nodes"}
 		case speed == timing.SpeedQuick:
 			return nil
 		}
-		return diagnose.SpeedMisfits(self(), speed, limit, leased)
+		return diagnose.SpeedMisfits(self(), speed, interval, limit, leased)
 	})
 }

@@ -41,39 +41,15 @@ func (i *InstanceStatus) Check(tracker string) *Check {
 	return nil
 }
 
-// IsReplica reports whether only primary_only checks keep the instance in FAULT, which is normal.
-// all and groups are those of its node.
+// IsReplica is FaultIndex.IsReplica for a single instance. all and groups are those of its node.
 func (i *InstanceStatus) IsReplica(all []InstanceStatus, groups []GroupStatus) bool {
-	causes := i.FaultChecks(all, groups)
-	return len(causes) > 0 && !slices.ContainsFunc(causes, func(c Check) bool { return !c.PrimaryOnly })
+	return i.IsFault() && NewFaultIndex(all, groups).IsReplica(i)
 }
 
-// FaultChecks returns the checks that keep the instance in FAULT, including those of the other
-// members of its sync group. It returns nil if the FAULT has any other cause as well. all and
-// groups are those of the instance's node.
+// FaultChecks is FaultIndex.Checks for a single instance. all and groups are those of its node.
 func (i *InstanceStatus) FaultChecks(all []InstanceStatus, groups []GroupStatus) []Check {
 	if !i.IsFault() {
 		return nil
 	}
-	members := []*InstanceStatus{i}
-	if at := slices.IndexFunc(groups, func(g GroupStatus) bool { return slices.Contains(g.Members, i.Name) }); at >= 0 {
-		for n := range all {
-			if all[n].Name != i.Name && slices.Contains(groups[at].Members, all[n].Name) {
-				members = append(members, &all[n])
-			}
-		}
-	}
-	var checks []Check
-	for _, m := range members {
-		for _, t := range m.Terms {
-			switch c := m.Check(t.Tracker); {
-			case !t.Fault:
-			case c == nil:
-				return nil
-			case !slices.Contains(checks, *c):
-				checks = append(checks, *c)
-			}
-		}
-	}
-	return checks
+	return NewFaultIndex(all, groups).Checks(i)
 }

@@ -78,6 +78,8 @@ type Quorum struct {
 	Settling string `json:"settling,omitempty"`
 	// Awaited says which second or third voter is still missing. Unlike Settling, it does not delay a push.
 	Awaited string `json:"awaited,omitempty"`
+	// Unwritable counts the voters among Alive whose disk is not writable. It is 0 while Have is set.
+	Unwritable int `json:"unwritable,omitempty"`
 	// VotersChanging is set while leases are in use, and their set of voters cannot drop a node at once.
 	VotersChanging bool `json:"voters_changing,omitempty"`
 

@@ -1,5 +1,7 @@
 package status
 
+import "strings"
+
 // Director is what a node that has virtual servers reports about them to the other nodes.
 type Director struct {
 	Obstacles  []Obstacle  `json:"obstacles,omitempty"`
@@ -29,7 +31,29 @@ type Obstacle struct {
 	// IsOutage, in Unserved, means that the node gets the clients, and that the real servers are dead. It is
 	// not set with a sorry server, or if an operator has drained the last live server.
 	IsOutage bool `json:"outage,omitempty"`
+	// Sorry is the address of the sorry server, if that gets the clients. Earlier releases report none.
+	Sorry string `json:"sorry,omitempty"`
 }
+
+// SorryNote continues a sentence about a virtual server whose sorry server has this address. It is empty
+// for an empty address.
+func SorryNote(address string) string {
+	if address == "" {
+		return ""
+	}
+	return ", so its sorry server " + address + " gets the clients"
+}
+
+// ActiveSorry returns the address of the sorry server if that is in use, and "" otherwise.
+func (v *VirtualServer) ActiveSorry() string {
+	if v.Sorry == nil || !v.Sorry.InUse || v.Kernel != KernelOK {
+		return ""
+	}
+	return v.Sorry.Address
+}
+
+// IsMark reports whether a service of Balanced is a firewall mark.
+func IsMark(service string) bool { return strings.HasPrefix(service, "fwmark ") }
 
 // Balanced maps the name of an instance to the services behind its addresses, such as "tcp 10.0.0.1:80"
 // or "fwmark 7", and each of those to the name of its virtual server.

@@ -54,9 +54,10 @@ func (s *Status) writeBody(w io.Writer) {
 		fmt.Fprintln(w, "no vrrp_instance is configured")
 	default:
 		t := table{head: []string{"VIP", "INSTANCE", "HOLDER", "VERIFIED", "SINCE", "BACKUPS (effective priority)"}}
+		reasons := s.newReasonFilter()
 		for i := range s.Instances {
 			if !s.Instances[i].isSummarised() {
-				t.rows = append(t.rows, s.Instances[i].row(s))
+				t.rows = append(t.rows, s.Instances[i].row(s, reasons))
 			}
 		}
 		if len(t.rows) > 0 {
@@ -88,45 +89,6 @@ func (s *Status) writeBody(w io.Writer) {
 			fmt.Fprintf(w, "  Try: %s\n", a.command())
 		}
 	}
-}
-
-// maxSimilarAlarms limits the printed alarms of one kind, because one cause may affect every
-// instance on every node.
-const maxSimilarAlarms = 3
-
-// maxFoldedNames limits the instances that the summary of the other alarms names.
-const maxFoldedNames = 12
-
-// foldedAlarms returns the alarms, with those beyond maxSimilarAlarms replaced by a summary.
-func (s *Status) foldedAlarms() (out []Alarm) {
-	type fold struct {
-		at, more int
-		about    []string
-	}
-	folds := map[string]*fold{}
-	for _, a := range s.shownAlarms() {
-		key := a.Kind + " " + string(a.Severity)
-		if folds[key] == nil {
-			folds[key] = &fold{more: -maxSimilarAlarms}
-		}
-		f := folds[key]
-		if a.Instance == "" {
-			out = append(out, a)
-			continue
-		}
-		f.more++
-		if f.more <= 1 {
-			f.at = len(out)
-			out = append(out, a)
-		}
-		if f.more > 0 && !slices.Contains(f.about, a.Instance) {
-			f.about = append(f.about, a.Instance)
-		}
-		if f.more > 1 {
-			out[f.at] = Alarm{Text: fmt.Sprintf("%d more alarms of this kind, for %s", f.more, phrase.FirstOf(f.about, maxFoldedNames))}
-		}
-	}
-	return out
 }
 
 func (s *Status) writeTakeovers(w io.Writer) {
@@ -221,8 +183,8 @@ func (s *Status) lastSeen(node string) time.Time {
 	return time.Time{}
 }
 
-// writeLoadBalancing prints a summary of the queried node's virtual servers, and a line for each
-// that is down.
+// writeLoadBalancing prints a summary of the queried node's virtual servers, and the first of
+// those that are down.
 func (s *Status) writeLoadBalancing(w io.Writer) {
 	if len(s.VirtualServers) == 0 {
 		return
@@ -236,17 +198,23 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 		}
 	}
 	fmt.Fprintf(w, "\n%s on %s, %d down; %d of %s alive (keepmesh lvs)\n", phrase.Plural(len(s.VirtualServers), "virtual server"), s.Node, down, alive, phrase.Plural(reals, "real server"))
+	listed := phrase.Either(down > maxSimilarAlarms+1, maxSimilarAlarms, down)
+	left := listed
 	for _, v := range s.VirtualServers {
-		if v.State != HealthUp {
+		if v.State != HealthUp && left > 0 {
+			left--
 			fmt.Fprintf(w, "  %s has been %s for %s\n", v.Name, v.State, phrase.Age(s.AsOf.Sub(v.Since)))
 		}
+	}
+	if down > listed {
+		fmt.Fprintf(w, "  and %d more\n", down-listed)
 	}
 	if k := s.VirtualServers[0].Kernel; k != KernelOK {
 		fmt.Fprintf(w, "  ! %s\n", k)
 	}
 }
 
-func (i *Instance) row(s *Status) []string {
+func (i *Instance) row(s *Status, reasons *reasonFilter) []string {
 	vip := "-"
 	addresses := i.Addresses()
 	if len(addresses) > 0 {
@@ -256,7 +224,7 @@ func (i *Instance) row(s *Status) []string {
 		vip += fmt.Sprintf(" +%d", len(addresses)-1)
 	}
 	since := phrase.Either(i.OwnerSince.IsZero(), "-", phrase.Age(s.AsOf.Sub(i.OwnerSince)))
-	return []string{vip, i.Name, i.holderCell(), i.Verified.cell(), since, i.backupsCell(s)}
+	return []string{vip, i.Name, i.holderCell(), i.Verified.cell(), since, i.backupsCell(s, reasons)}
 }
 
 func (i *Instance) holderCell() string {
@@ -274,11 +242,13 @@ func (i *Instance) holderCell() string {
 }
 
 // backupsCell lists the nodes that do not hold, in the order of succession.
-func (i *Instance) backupsCell(s *Status) string {
+func (i *Instance) backupsCell(s *Status, reasons *reasonFilter) string {
 	var parts []string
-	for _, p := range i.Places(s) {
+	places := i.Places(s)
+	folded := reasons.repeatedFaults(places)
+	for _, p := range places {
 		switch {
-		case p.IsMaster():
+		case p.IsMaster(), slices.Contains(folded, p.Node):
 			continue
 		case p.IsUnknown() && p.Node == s.Node:
 			parts = append(parts, p.Node+" (unknown)")
@@ -289,8 +259,11 @@ func (i *Instance) backupsCell(s *Status) string {
 		case p.IsBackup() && p.Unfit != "":
 			parts = append(parts, p.Node+" (unfit)")
 		default:
-			parts = append(parts, p.backupText(s.explains(p.Reason)))
+			parts = append(parts, p.backupText(!reasons.isNew(i.Name, &p)))
 		}
+	}
+	if len(folded) > 0 {
+		parts = append(parts, strings.Join(folded, ", ")+" (FAULT)")
 	}
 	for n := range parts {
 		if len(parts[n]) < width/2 {
@@ -313,11 +286,6 @@ func (v *Verified) cell() string {
 		return "not now"
 	}
 	return "not yet"
-}
-
-// explains reports whether an alarm has a text, so that the table need not repeat it.
-func (s *Status) explains(text string) bool {
-	return text != "" && slices.ContainsFunc(s.Alarms, func(a Alarm) bool { return strings.Contains(a.Text, text) })
 }
 
 // backupText formats a node that does not hold: "lb3 (97: chk_nginx)".

@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -46,9 +47,24 @@ func (s *Status) headline() string {
 		return s.clusterLine()
 	}
 	if fencing := s.fencingSummary(); fencing != "" {
-		return s.Summary() + ". " + fencing + ". " + s.clusterLine()
+		return s.Summary() + ". " + fencing + ". " + s.clusterLine() + s.alarmNote()
 	}
-	return s.Summary() + ". " + s.clusterLine()
+	return s.Summary() + ". " + s.clusterLine() + s.alarmNote()
+}
+
+// alarmNote ends the headline with the start of the worst alarm, if the verdict does not explain that.
+// Nagios sends only this line.
+func (s *Status) alarmNote() string {
+	const maxLength = 120 // characters
+	isFaultless := s.Service.State == Redundant || s.Service.Reason == reasoncode.NoBackup
+	if !isFaultless || len(s.Alarms) == 0 || s.Alarms[0].Severity.Code() == 0 || s.Alarms[0].Service != "" {
+		return ""
+	}
+	text, _, _ := strings.Cut(s.Alarms[0].Text, ". ")
+	if letters := []rune(text); len(letters) > maxLength {
+		text = string(letters[:maxLength]) + "..."
+	}
+	return ". Alarm: " + strings.Join(strings.Fields(text), " ")
 }
 
 func (s *Status) clusterLine() string {
@@ -85,7 +101,9 @@ func (s *Status) quorumText() string {
 		return held + ", cannot tolerate another failure"
 	case q.State != "" && isPlainPair && q.Alive == 1: // its survivor needs no quorum
 		return ""
-	case q.Voters > 0 && q.Alive > q.Voters/2: // they have not elected a leader yet
+	case q.Voters > 0 && q.Alive-q.Unwritable > q.Voters/2:
+		return ", no leader"
+	case q.Voters > 0 && q.Alive > q.Voters/2: // too few of them can write
 		return ", no quorum"
 	case q.State != "" && q.Voters > 0:
 		return fmt.Sprintf(", no quorum (%d of %d voters)", q.Alive, q.Voters)

@@ -32,14 +32,14 @@ func (t *translator) cloudSpeedAdvice() (out []config.Problem) {
 
 // SpeedWarnings returns each text of misfits as a warning, at the first instance that it applies to.
 // misfits is called for the instances whose failover_speed names a time, with a limit up to which it may be raised.
-func SpeedWarnings(c *config.Config, mesh *config.Mesh, misfits func(speed timing.Speed, limit time.Duration, leased bool) []string) (out []config.Problem) {
+func SpeedWarnings(c *config.Config, mesh *config.Mesh, misfits func(speed timing.Speed, interval, limit time.Duration, leased bool) []string) (out []config.Problem) {
 	t := newTranslator(c, mesh, &Machine{})
 	for _, i := range c.Instances {
 		speed := timing.Speed(t.speed(i))
 		if !speed.IsTimed() || t.cloudOverridesSpeed(i) {
 			continue
 		}
-		for _, text := range misfits(speed, i.AdvertInterval*time.Duration(i.DownTimerAdverts), t.policy(i) == config.PolicyQuorum) {
+		for _, text := range misfits(speed, i.AdvertInterval, i.AdvertInterval*time.Duration(i.DownTimerAdverts), t.policy(i) == config.PolicyQuorum) {
 			if !slices.ContainsFunc(out, func(p config.Problem) bool { return p.Message == text }) {
 				out = append(out, config.Problem{
 					Pos: i.Pos, Severity: config.Warning, Path: "vrrp_instance " + i.Name, Keyword: "failover_speed", Message: text, Code: config.OursOnly,

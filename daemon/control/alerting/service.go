@@ -221,6 +221,9 @@ func (s *Service) poll(members []incident.Member) *incident.Observation {
 	began := time.Now()
 	now := s.host.Status(host.WithLongTimeouts(ctx)) // or each busy node would be probed and reported
 	if ctx.Err() != nil {
+		if s.ctx.Err() == nil {
+			s.set.Log.Warn("the poll for alarms has timed out, so alarm messages may be late; check this host's load", "timeout", pollTimeout)
+		}
 		return nil // it shows this node's shutdown or stall, and nothing about the others
 	}
 	s.shareVerdict(now.Summary())

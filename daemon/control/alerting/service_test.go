@@ -33,6 +33,7 @@ type cluster struct {
 	alarms    []status.Alarm
 	activity  uint32
 	polls     int
+	isSlow    bool     // a status takes until its deadline
 	isSplit   bool     // no node reaches another
 	broken    []string // the nodes on which the program fails
 	delivered []string
@@ -136,7 +137,12 @@ func (n *node) program(_ context.Context, notice *Notice) (_ []string, err error
 	return nil, err
 }
 
-func (n *node) Status(context.Context) (s status.Status) {
+func (n *node) Status(ctx context.Context) (s status.Status) {
+	isSlow := false
+	n.c.with(func() { isSlow = n.c.isSlow })
+	if isSlow {
+		<-ctx.Done()
+	}
 	n.c.with(func() {
 		n.c.polls++
 		s.Alarms, s.Service.State = n.c.alarms, status.Redundant
@@ -331,5 +337,18 @@ func TestEveryNodeShowsTheVerdictOfTheReporter(t *testing.T) {
 		c.kill("lb1")
 		c.raise(status.OfNode)
 		expect("Served and redundant, with 1 alarm")
+	})
+}
+
+func TestPollThatTimesOutIsLogged(t *testing.T) {
+	simulate(t, []string{"lb1"}, func(c *cluster) {
+		c.with(func() { c.isSlow = true })
+		c.raise(status.OfGate)
+		c.expect()
+		c.with(func() {
+			if got := c.nodes["lb1"].journal.String(); !strings.Contains(got, "poll for alarms has timed out") {
+				t.Errorf("got the journal %q", got)
+			}
+		})
 	})
 }

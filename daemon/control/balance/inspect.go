@@ -105,6 +105,7 @@ func (x *inspector) checkResults() {
 		reachesNone := failing > 0 && failing == undrained
 		if reachesNone {
 			o := status.Obstacle{Virtual: v.Name, Instances: v.Instances, Reason: "it reaches none of the real servers of " + v.Name, IsPending: awaitsChecks(v)}
+			o.Sorry = v.ActiveSorry()
 			x.Director.Obstacles = append(x.Director.Obstacles, o)
 		}
 		if v.Suspended || !slices.ContainsFunc(v.RealServers, hasResults) {
@@ -113,6 +114,7 @@ func (x *inspector) checkResults() {
 		if !v.Suspended && !slices.ContainsFunc(v.RealServers, func(r status.RealServer) bool { return r.TakesClients() }) {
 			x.Director.Unserved = append(x.Director.Unserved, status.Obstacle{
 				Virtual: v.Name, Instances: v.Instances, Reason: "no real server takes new clients", IsPending: awaitsChecks(v), IsOutage: isOutage(v),
+				Sorry: v.ActiveSorry(),
 			})
 		}
 		switch {

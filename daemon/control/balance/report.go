@@ -241,7 +241,11 @@ func (b *Balancer) trouble() {
 		}
 		if n, ok := b.plan.byID[id]; ok && !b.ending {
 			name := b.plan.made.Virtual[n].Name
-			list = append(list, Trouble{Text: "virtual server " + name + " is down, because too few of its real servers accept new clients", Down: name})
+			text := "virtual server " + name + " is down, because too few of its real servers accept new clients"
+			if sorry := b.plan.made.Config.VirtualServers[n].Sorry; sorry != nil && b.table.absent == nil {
+				text += status.SorryNote(addrText(netip.AddrPortFrom(sorry.Addr, sorry.Port)))
+			}
+			list = append(list, Trouble{Text: text, Down: name})
 		}
 	}
 	if !slices.Equal(list, b.troubles) {

@@ -106,6 +106,7 @@ type router struct {
 	self     *ipc.InstanceStatus // the queried node's instance; nil if it has none
 	rivals   []rival             // nodes that hold its addresses as part of another virtual router
 	floating floatingAddresses   // shared by all routers
+	indexes  nodeIndexes         // likewise
 	holders
 
 	// These results are set by assemble, for the alarms.
@@ -158,7 +159,9 @@ func matchRouters(in *Input) []*router {
 		add(&in.Others[n])
 	}
 	all = mergeRenumbered(all)
+	indexes := nodeIndexes{}
 	for _, r := range all {
+		r.indexes = indexes
 		if r.views[0].node == &in.Self {
 			r.self = r.views[0].inst
 		}

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -43,31 +44,24 @@ func (r *router) findBalanceObstacle(v *view) (pending status.Obstacle) {
 	if lacked := r.servicesOnlyOn(r.first, v); len(lacked) > 0 {
 		return status.Obstacle{Reason: "it has no virtual server, or no real server, for " + phrase.Abridged(lacked)}
 	}
-	if v.node.Director == nil || v == r.first {
+	failures := r.failedVirtuals(v)
+	if len(failures) == 0 || v == r.first {
 		return pending
 	}
-	list := v.node.Director.Obstacles
-	var onHolder status.Director
-	if r.first != nil && r.first.node.Director != nil {
-		onHolder = *r.first.node.Director
+	onHolder := new(nodeIndex)
+	if r.first != nil {
+		onHolder = r.index(r.first)
 	}
 	holderNames, areKnown := r.holderNames(v)
-	if areKnown { // before capability 13, Unserved does not say whether checks are pending
-		list = slices.Concat(list, v.node.Director.Unserved)
-	}
-	for n, o := range list {
-		name, isUnserved := o.Virtual, n >= len(v.node.Director.Obstacles)
-		if areKnown {
-			name = holderNames[o.Virtual]
-		}
-		if name == "" || !slices.Contains(o.Instances, v.inst.Name) {
+	for _, f := range failures {
+		if f.isUnserved && !areKnown { // before capability 13, Unserved does not say whether checks are pending
 			continue
 		}
-		isIt := func(x status.Obstacle) bool { return x.Virtual == name }
-		if slices.ContainsFunc(onHolder.Obstacles, isIt) || (isUnserved && slices.ContainsFunc(onHolder.Unserved, isIt)) {
+		o, name := *f.Obstacle, phrase.Either(areKnown, holderNames[f.Virtual], f.Virtual)
+		if name == "" || onHolder.obstructed[name] || (f.isUnserved && onHolder.unserved[name]) {
 			continue
 		}
-		if isUnserved {
+		if f.isUnserved {
 			o.Reason = "none of its real servers of " + o.Virtual + " takes new clients"
 		}
 		if !o.IsPending {
@@ -86,7 +80,7 @@ func areComparable(a, b *view) bool {
 // services returns the names of the instance's virtual servers on the node, by service.
 func (v *view) services() map[string]string { return v.node.Balanced[v.inst.Name] }
 
-// holderNames maps a node's names for virtual servers to the holder's, which differ if groups do.
+// holderNames maps a node's names for virtual servers to the holder's, which differ if groups or marks do.
 func (r *router) holderNames(v *view) (names map[string]string, areKnown bool) {
 	if !areComparable(r.first, v) {
 		return nil, false
@@ -95,6 +89,13 @@ func (r *router) holderNames(v *view) (names map[string]string, areKnown bool) {
 	for service, name := range r.first.services() {
 		if own := v.services()[service]; own != "" {
 			names[own] = max(names[own], name)
+		}
+	}
+	// Unmatched marks are paired by their order, which is a guess.
+	if _, theirs := r.unmatched(r.first, v); len(theirs) > 0 {
+		_, marks := r.unmatched(v, r.first)
+		for n, mark := range marks {
+			names[v.services()[mark]] = r.first.services()[theirs[min(n, len(theirs)-1)]]
 		}
 	}
 	return names, true
@@ -110,24 +111,35 @@ func (r *router) servicesOnlyOn(has, lacks *view) (services []string) {
 	if a.Version != b.Version && (r.isPushing || a.Trial || b.Trial) {
 		return nil
 	}
-	for service := range has.services() {
-		if lacks.services()[service] == "" && !lacks.hasService(service) {
-			services = append(services, service)
-		}
+	services, marks := r.unmatched(has, lacks)
+	if len(marks) == 0 {
+		return services
 	}
-	slices.Sort(services)
+	// Each host's firewall chooses its marks, so only their number can be compared.
+	switch _, others := r.unmatched(lacks, has); {
+	case len(others) == 0:
+		return append(marks, services...)
+	case len(others) < len(marks):
+		return append(services, phrase.Plural(len(marks)-len(others), "firewall mark")+" (among "+phrase.Abridged(marks)+")")
+	}
 	return services
 }
 
-// hasService reports whether the node balances a service for any instance. The instances of a firewall
-// mark are a guess, and an address that the instance lacks has an alarm of its own.
-func (v *view) hasService(service string) bool {
-	for _, services := range v.node.Balanced {
-		if services[service] != "" {
-			return true
+// unmatched returns the instance's services that one node balances and another does not, each sorted:
+// those with an address, and those with a firewall mark.
+func (r *router) unmatched(has, lacks *view) (addressed, marks []string) {
+	for service := range has.services() {
+		switch {
+		case r.index(lacks).services[service]:
+		case status.IsMark(service):
+			marks = append(marks, service)
+		default:
+			addressed = append(addressed, service)
 		}
 	}
-	return false
+	slices.Sort(addressed)
+	slices.SortFunc(marks, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	return addressed, marks
 }
 
 // differingVirtuals adds an alarm for each backup whose virtual servers differ from the holder's.
@@ -151,24 +163,34 @@ func (c *alarmList) differingVirtuals(i *status.Instance, r *router) {
 // deadVirtuals makes sure that each virtual server without a live real server on its holder has a
 // critical alarm. It must run after the nodes' own alarms have been added.
 func (c *alarmList) deadVirtuals(in *Input) {
+	byDetail := map[string]*alarm{}
+	for _, a := range slices.Backward(*c) {
+		byDetail[a.detail] = a
+	}
 	for _, n := range in.directors() {
-		var unreported []string // a node limits the number of its own alarms
+		var dead []string
+		hasUnreported := false // a node limits the number of its own alarms
 		for _, o := range n.Director.Unserved {
 			if !o.IsOutage {
 				continue
 			}
-			subject := status.DownSubject(o.Virtual)
-			if at := slices.IndexFunc(*c, func(a *alarm) bool { return a.detail == subject }); at >= 0 {
-				(*c)[at].Severity = status.Critical
+			dead = append(dead, o.Virtual)
+			if a := byDetail[status.DownSubject(o.Virtual)]; a != nil {
+				a.Severity = status.Critical
 			} else {
-				unreported = append(unreported, o.Virtual)
+				hasUnreported = true
 			}
 		}
-		if len(unreported) > 0 {
-			c.add(status.OfBalancer, "", "All real servers of %s are down or drained on the holder %s; see `keepmesh lvs`", phrase.Abridged(unreported), n.Name).
-				because(status.CauseVirtualServerDead).as(status.Critical).
-				about(reasoncode.BalancerTrouble, n.Name)
+		if !hasUnreported {
+			continue
 		}
+		names := phrase.Abridged(dead)
+		if len(dead) > 1 {
+			names = phrase.Plural(len(dead), "virtual server") + " (" + names + ")"
+		}
+		c.add(status.OfBalancer, "", "All real servers of %s are down or drained on the holder %s; see `keepmesh lvs`", names, n.Name).
+			because(status.CauseVirtualServerDead).as(status.Critical).
+			about(reasoncode.BalancerTrouble, n.Name)
 	}
 }
 

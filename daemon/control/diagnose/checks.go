@@ -59,7 +59,7 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 	}
 	if len(healthy) == 0 {
 		c.add(status.OfCheck, i.Name, "%s: check %s fails on the holder %s%s, and no healthy node can take over", i.Name, name, v.node.Name, detail).
-			because(status.CauseCheckFailsOnHolder).of(name).on(v.node.Name).
+			because(status.CauseCheckFailsOnHolder).of(name).on(v.node.Name).as(status.Critical).
 			about(reasoncode.CheckFailed, v.node.Name)
 		return
 	}
@@ -116,7 +116,7 @@ func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
 			continue
 		}
 		v := r.views[slices.IndexFunc(r.views, func(v *view) bool { return v.node.Name == p.Node })]
-		if v.inst.IsReplica(v.node.Instances, v.node.Groups) {
+		if r.index(v).faults.IsReplica(v.inst) {
 			continue
 		}
 		output := ""

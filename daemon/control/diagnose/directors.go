@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
@@ -60,11 +61,17 @@ func (r *router) betterBackups() (out []*view) {
 
 // rescuingDirector returns a backup that could serve a virtual server that the holder cannot, or nil.
 func (r *router) rescuingDirector(in *Input) (backup *view, virtual string) {
-	for _, failed := range r.first.failedVirtuals() {
-		for _, v := range slices.Concat(r.betterBackups(), r.succession()) {
-			failsToo := slices.ContainsFunc(v.failedVirtuals(), func(o status.Obstacle) bool { return o.Virtual == failed.Virtual })
-			isProven := v.node.Director != nil && !slices.Contains(v.node.Director.Unchecked, failed.Virtual)
-			if isProven && !failsToo && r.couldTakeOver(v, in) {
+	failures := r.failedVirtuals(r.first)
+	if len(failures) == 0 {
+		return nil, ""
+	}
+	backups := slices.DeleteFunc(slices.Concat(r.betterBackups(), r.succession()), func(v *view) bool {
+		return v.node.Director == nil || !r.couldTakeOver(v, in)
+	})
+	renamed := xslices.Map(backups, r.unprovenUnderOtherNames)
+	for _, failed := range failures {
+		for n, v := range backups {
+			if !r.index(v).isUnproven(failed.Virtual) && !renamed[n][failed.Virtual] {
 				return v, failed.Virtual
 			}
 		}
@@ -72,16 +79,17 @@ func (r *router) rescuingDirector(in *Input) (backup *view, virtual string) {
 	return nil, ""
 }
 
-// failedVirtuals returns the virtual servers of the instance that do not work on the node.
-func (v *view) failedVirtuals() (out []status.Obstacle) {
-	if d := v.node.Director; d != nil {
-		for _, x := range slices.Concat(d.Obstacles, d.Unserved) {
-			if slices.Contains(x.Instances, v.inst.Name) {
-				out = append(out, x)
-			}
+// unprovenUnderOtherNames returns the holder's virtual servers that fail or are not checked on a backup,
+// which has another name or mark for them.
+func (r *router) unprovenUnderOtherNames(v *view) map[string]bool {
+	unproven := map[string]bool{}
+	names, _ := r.holderNames(v)
+	for own, name := range names {
+		if own != name && r.index(v).isUnproven(own) {
+			unproven[name] = true
 		}
 	}
-	return out
+	return unproven
 }
 
 func (r *router) couldTakeOver(v *view, in *Input) bool {

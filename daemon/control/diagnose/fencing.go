@@ -89,11 +89,11 @@ func (r *router) minorityText(in *Input) string {
 		return ""
 	}
 	slices.Sort(candidates)
-	subject := in.Self.Name + " cannot hold a fenced address"
+	subject := "No holder is known: " + in.Self.Name
 	if in.hasGivenUpAddresses() {
-		subject = in.Self.Name + " has given up its " + phrase.Either(in.holdsAny(), "fenced addresses", "addresses")
+		subject += " has given up its " + phrase.Either(in.holdsAny(), "fenced addresses", "addresses") + ", because it"
 	}
-	return fmt.Sprintf("%s, because it reaches only %d of %d voters; %s may be serving if the others still reach each other", subject, q.Alive, q.Voters, phrase.Joined(candidates, "or"))
+	return fmt.Sprintf("%s reaches only %d of %d voters; %s may be serving if the others still reach each other", subject, q.Alive, q.Voters, phrase.Joined(candidates, "or"))
 }
 
 // mayBeCutOff reports whether an unreachable node's daemon may still be running.

@@ -83,11 +83,11 @@ func TestNodeInAMinoritySaysThatItHasFencedItself(t *testing.T) {
 		site *site
 		want string
 	}{
-		"it has left MASTER": {cutOff(), "lb1 has given up its addresses, because it reaches only 1 of 3 voters; lb2 may be serving if the others still reach each other. edge"},
+		"it has left MASTER": {cutOff(), "No holder is known: lb1 has given up its addresses, because it reaches only 1 of 3 voters; lb2 may be serving if the others still reach each other. edge"},
 		"its gate is shut": {cutOff().with(func(s *site) {
 			s.inst("lb1").State, s.inst("lb1").Shut = "MASTER", true
-		}), "lb1 has given up its addresses"},
-		"it held last week":  {cutOff().with(func(s *site) { s.inst("lb1").Left = now.AddDate(0, 0, -7) }), "lb1 cannot hold a fenced address"},
+		}), "No holder is known: lb1 has given up its addresses"},
+		"it held last week":  {cutOff().with(func(s *site) { s.inst("lb1").Left = now.AddDate(0, 0, -7) }), "No holder is known: lb1 reaches only 1 of 3 voters"},
 		"a daemon is absent": {cutOff().with(func(s *site) { s.node("w").Signs.Port = status.Refuses }), "Not served: "},
 	} {
 		if headline, _ := printed(c.site.Input); !strings.HasPrefix(headline, c.want) {

@@ -88,15 +88,26 @@ func routersOf(nodes []override.Node, names []string) []override.Instance {
 	return xslices.Map(names, func(name string) override.Instance { return override.Instance{Name: name} })
 }
 
+// soleOwners returns the owner of each instance that has exactly one holder, by the instance's name.
+func soleOwners(s *status.Status) map[string]string {
+	owners := map[string]string{}
+	for i := range xslices.Refs(s.Instances) {
+		if _, isKnown := owners[i.Name]; !isKnown && i.Held == status.ByOne {
+			owners[i.Name] = i.Owner
+		}
+	}
+	return owners
+}
+
 // holderOf returns the node that holds all the named instances, or "".
-func holderOf(s *status.Status, names []string) string {
+func holderOf(owners map[string]string, names []string) string {
 	holder := ""
 	for n, name := range names {
-		at := slices.IndexFunc(s.Instances, func(i status.Instance) bool { return i.Name == name && i.Held == status.ByOne })
-		if at < 0 || n > 0 && s.Instances[at].Owner != holder {
+		owner, isHeld := owners[name]
+		if !isHeld || (n > 0 && owner != holder) {
 			return ""
 		}
-		holder = s.Instances[at].Owner
+		holder = owner
 	}
 	return holder
 }
@@ -114,7 +125,7 @@ func collectGroups(s *status.Status, in *Input, routers []*router) []status.Grou
 	if len(all) == 0 {
 		return out
 	}
-	nodes := groupedNodes(s, in, routers)
+	nodes, owners := groupedNodes(s, in, routers), soleOwners(s)
 	for _, shared := range all {
 		if members := currentMembers(nodes, shared.Name); members != nil {
 			shared.Instances = members
@@ -123,7 +134,7 @@ func collectGroups(s *status.Status, in *Input, routers []*router) []status.Grou
 			out = append(out, status.Group{Name: shared.Name, Members: shared.Instances})
 		}
 		g := &out[slices.IndexFunc(out, func(g status.Group) bool { return g.Name == shared.Name })]
-		g.Instances, g.Nodes, g.Policy, g.Holder = shared.Instances, shared.Nodes, shared.Policy, holderOf(s, shared.Instances)
+		g.Instances, g.Nodes, g.Policy, g.Holder = shared.Instances, shared.Nodes, shared.Policy, holderOf(owners, shared.Instances)
 		g.Differs = groupDifferences(nodes, &shared)
 	}
 	return out

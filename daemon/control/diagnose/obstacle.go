@@ -224,7 +224,7 @@ func (r *router) shortcomings(v *view) (list []shortcoming) {
 		}
 	}
 	switch {
-	case v.inst.IsFault() && !v.isReplica():
+	case v.inst.IsFault() && !r.isReplica(v):
 		add(being(reasoncode.InstanceFault, name, "in FAULT"), false)
 	case !v.inst.IsFault() && !v.inst.IsBackup() && !v.inst.IsMaster():
 		add(being(reasoncode.NodeStarting, name, "still starting"), false)
@@ -277,11 +277,14 @@ func (r *router) failsClients(v *view) (o obstacle, found bool) {
 	if v.flaw(reasoncode.TrafficDropped) != nil {
 		return trafficDropped(v), true
 	}
-	if failed := v.failedVirtuals(); len(failed) > 0 {
-		x := failed[0]
-		return obstacle{reason: reasoncode.BalancerTrouble, node: v.node.Name, one: x.Virtual + " does not work on " + nodeMark + " (" + x.Reason + ")"}, true
+	failed := r.failedVirtuals(v)
+	if len(failed) == 0 {
+		return o, false
 	}
-	return o, false
+	// A virtual server without a sorry server is the worse outage.
+	x := failed[max(0, slices.IndexFunc(failed, func(x virtualFailure) bool { return x.Sorry == "" }))]
+	text := x.Virtual + " does not work on " + nodeMark + " (" + x.Reason + ")" + status.SorryNote(x.Sorry)
+	return obstacle{reason: reasoncode.BalancerTrouble, node: v.node.Name, one: text}, true
 }
 
 // failingCheck returns the ID of a check that says that a backup's service is dead, or "".
@@ -320,10 +323,6 @@ func (v *view) flaw(reason reasoncode.Code) *status.Flaw {
 }
 
 func (v *view) isLeased() bool { return v.inst.Policy == config.PolicyQuorum }
-
-func (v *view) isReplica() bool {
-	return v.current() && v.inst.IsReplica(v.node.Instances, v.node.Groups)
-}
 
 func (in *Input) roleOf(name string) string {
 	if at := slices.IndexFunc(in.Members, func(m status.Member) bool { return m.Name == name }); at >= 0 {

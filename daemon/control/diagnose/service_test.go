@@ -138,12 +138,12 @@ func TestVerdict(t *testing.T) {
 		"a weight under nopreempt":   {pair().weighs(-60, "nopreempt"), thin + "the weight of chk moves nothing on lb1; a dead service would keep its address", "", "weight_too_small", 1},
 		"a check that cannot work":   {pair().flawed("lb1", reasoncode.CheckIneffective), thin + "check chk cannot work on lb1; a dead service would keep its address", "", "check_ineffective", 1},
 		"the holder drops traffic":   {pair().flawed("lb1", reasoncode.TrafficDropped), out + "vrrp_strict drops the traffic on lb1", "", "traffic_dropped", 2},
-		"the holder's check fails":   {pair().weighs(-60, "").fails("lb2", "BACKUP", long).fails("lb1", "MASTER", recently), out + "check chk fails on lb1", "", "check_failed/lb1 check_failed/lb2", 1},
+		"the holder's check fails":   {pair().weighs(-60, "").fails("lb2", "BACKUP", long).fails("lb1", "MASTER", recently), out + "check chk fails on lb1", "", "check_failed/lb1 check_failed/lb2", 2},
 		"both services are dead":     {pair().fails("lb2", "FAULT", long).fails("lb1", "FAULT", recently), out + "nobody holds VI_1 (10.0.0.100); check chk fails on lb1 and lb2", "", "check_failed/lb1 check_failed/lb2", 2},
 		"the survivor's service too": {pair().dies("lb2", long).fails("lb1", "FAULT", recently), out + "no holder of VI_1 (10.0.0.100) is known; check chk fails on lb1; lb2 is down", "", "check_failed/lb1 node_down/lb2", 2},
 		"the second voter dies": {
 			withWitness().dies("w", long).dies("lb2", recently).with(func(s *site) { s.inst("lb1").State = "BACKUP" }),
-			"lb1 cannot hold a fenced address, because it reaches only 1 of 3 voters; lb2 may be serving if the others still reach each other", "", "node_down/lb2 node_down/w", 2,
+			"No holder is known: lb1 reaches only 1 of 3 voters; lb2 may be serving if the others still reach each other", "", "node_down/lb2 node_down/w", 2,
 		},
 	} {
 		s := Assemble(c.site.Input)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
@@ -23,11 +24,25 @@ func TestSpeedThatDoesNotFitIsReported(t *testing.T) {
 	}
 }
 
-func TestAdvisedSpeedIsOneThatTheParserAccepts(t *testing.T) {
-	in, lb1, _, _ := leasedCluster()
-	lb1.Instances[0].Speed = "2"
-	lb1.Pace = &status.Pace{Cause: &status.Standstill{MS: 2500}}
-	if got := fmt.Sprint(Assemble(*in).Alarms); !strings.Contains(got, "Use failover_speed vrrp") {
-		t.Errorf("got %s", got)
+func TestAdviceAboutAStallCoversIt(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		stall, interval time.Duration
+		leased          bool
+		want            string
+	}{
+		{1200 * ms, time.Second, true, "Use at least 2.4"},
+		{1900 * ms, time.Second, true, "Use failover_speed vrrp"},
+		{1900 * ms, time.Second, false, "Use failover_speed vrrp"},
+		{2500 * ms, time.Second, true, "Use advert_int 2 with failover_speed vrrp"},
+		{4000 * ms, 4 * time.Second, true, "Use failover_speed vrrp"},
+		{5500 * ms, 4 * time.Second, true, "no setting covers"},
+		{5500 * ms, 4 * time.Second, false, "Use at least 11.0"},
+		{5500 * ms, time.Second, false, "Use advert_int 3 with failover_speed vrrp"},
+	} {
+		n := &status.Node{Pace: &status.Pace{Cause: &status.Standstill{MS: c.stall.Milliseconds()}}}
+		if got := fmt.Sprint(SpeedMisfits(n, "2", c.interval, 3*c.interval, c.leased)); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
+		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/mail"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
@@ -40,6 +41,8 @@ type Input struct {
 	Mails         mail.Stats // since Started
 	Processes     []Process
 	Goroutines    int // of the control process
+
+	faults ipc.FaultIndex // of Node; Write sets it
 }
 
 // metric is one family.
@@ -57,6 +60,7 @@ const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
 // Write renders all metrics. Families without a series are omitted.
 func Write(w io.Writer, in *Input) error {
+	in.faults = ipc.NewFaultIndex(in.Node.Instances, in.Node.Groups)
 	var b strings.Builder
 	for n := range all {
 		m := &all[n]

@@ -66,8 +66,12 @@ var table = []metric{
 	}},
 	{"keepmesh_alarms_of_instance", gauge, "Alarms by kind and instance. The instance label is empty for alarms that concern none.", []string{"kind", "severity", "vrrp_instance"}, func(in *Input, emit emitter) {
 		count := map[[3]string]int{}
+		isOwn := map[string]bool{"": true}
+		for n := range in.Node.Instances {
+			isOwn[in.Node.Instances[n].Name] = true
+		}
 		for _, a := range in.Cluster.Alarms {
-			if a.Instance == "" || slices.ContainsFunc(in.Node.Instances, func(i ipc.InstanceStatus) bool { return i.Name == a.Instance }) {
+			if isOwn[a.Instance] {
 				count[[3]string{a.Kind, string(a.Severity), a.Instance}]++
 			}
 		}
@@ -214,7 +218,7 @@ var table = []metric{
 		}
 	}),
 	each("keepmesh_instance_replica", gauge, "1 while only primary_only checks keep the instance in FAULT, which is normal.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
-		emit(yes(i.IsReplica(in.Node.Instances, in.Node.Groups)))
+		emit(yes(in.faults.IsReplica(i)))
 	}),
 	{"keepmesh_group_state", gauge, "1 for the state of a vrrp_sync_group, 0 for the others.", []string{"group", "state"}, func(in *Input, emit emitter) {
 		for _, g := range in.Node.Groups {

@@ -64,8 +64,10 @@ func summarise(batch []change) Message {
 		Key: first.key, Node: first.announced.Node, Instance: first.announced.Instance, Pending: first.channels,
 	}
 	var texts []string
+	count := 0
 	for i := range batch {
 		e := &batch[i].announced
+		count += e.Count
 		texts = append(texts, e.Text)
 		if batch[i].key != m.Key {
 			m.Key = ""
@@ -78,6 +80,9 @@ func summarise(batch []change) Message {
 		}
 	}
 	m.Text = abridge(texts)
+	if count > maxTexts && first.announced.Instance != "" { // the subject of a mail has only the start
+		m.Text = fmt.Sprintf("%d alarms: %s", count, m.Text)
+	}
 	if first.opens && first.entry.Flaps {
 		m.Text = "Flapping, so repeats are not reported until it is stable. " + m.Text
 	}

@@ -17,6 +17,12 @@ function outages() {
 const isUnconfirmed = () => cluster.service.state == "no_spare" && cluster.service.reason == "takeover_unverified";
 const isUnserved = () => cluster.service.state == "not_served" && cluster.service.reason != "no_address";
 
+// quorumFault says what a cluster without quorum lacks, like the first line of `keepmesh status`.
+function quorumFault() {
+  const q = cluster.quorum;
+  return q.alive - (q.unwritable || 0) > q.voters / 2 ? "leader" : "quorum";
+}
+
 // health returns the level and the label for the whole cluster. It alone decides what is green.
 function health() {
   const hasAlarm = severity => cluster.alarms.some(a => a.severity == severity);
@@ -25,7 +31,7 @@ function health() {
   if (hasAlarm("critical")) return ["critical", "Critical"];
   if (isUnconfirmed()) return ["warning", "Not confirmed"];
   if (cluster.alarms.some(a => a.service == "no_spare")) return ["warning", "No spare"];
-  if (cluster.cluster && !cluster.quorum.have) return ["warning", "No quorum"];
+  if (cluster.cluster && !cluster.quorum.have) return ["warning", "No " + quorumFault()];
   if (hasAlarm("warning") || allNodes().some(m => m.status != "alive")) return ["warning", "Warning"];
   return ["calm", "Healthy"];
 }
@@ -75,7 +81,7 @@ function renderHeader() {
   const lastVote = awaitsVoter ? ", a node is still becoming a voter" :
     isPlainPair ? `, either ${nodes.length > 2 ? "voter" : "node"} can run alone` : ", cannot tolerate another failure";
   const tolerance = isDegraded ? "" : q.failure_tolerance > 0 ? `, survives the loss of ${q.failure_tolerance}` : lastVote;
-  const quorum = q.have ? ", quorum held" + tolerance : isPlainPair && q.alive == 1 ? "" : [", ", span("bad", "no quorum")];
+  const quorum = q.have ? ", quorum held" + tolerance : isPlainPair && q.alive == 1 ? "" : [", ", span("bad", "no " + quorumFault())];
   update($("name"), cluster.cluster || cluster.node);
   update($("quorum"), [fencingSummary(), cluster.cluster ? [`${alive} of ${Math.max(nodes.length, q.expected || 0)} nodes`, quorum] : "no cluster"]);
   update($("node"), cluster.node);
@@ -133,7 +139,7 @@ function headline() {
   const worst = headlineAlarm();
   const away = allNodes().filter(m => m.status != "alive").map(m => `${m.name} is ${nodeState(m)[1]}`);
   const problem = outages().join(". ") || worst && alarmHeadline(worst) ||
-    cluster.cluster && !cluster.quorum.have && "The cluster has no quorum" || shortList(away);
+    cluster.cluster && !cluster.quorum.have && "The cluster has no " + quorumFault() || shortList(away);
   return problem ? verdict() + ". " + problem : verdict();
 }
 
