@@ -212,19 +212,30 @@ func awaitJoin(cmd *cobra.Command, c *client.Client) error {
 
 // formerFileNote names the file that `cluster leave` has set aside, if a new member runs nothing without it.
 func formerFileNote(ctx context.Context, c *client.Client, s *status.Status) string {
-	if isWitness(s) || s.Config.Version > 0 {
+	if isWitness(s) || s.Config.Version > 0 || len(s.VirtualServers) > 0 {
 		return ""
 	}
-	files, err := c.Files(ctx)
-	if err != nil || hasText(config.File(files.OwnFile)) {
+	own, err := c.Node(ctx)
+	if err != nil || len(own.Instances) > 0 {
 		return ""
 	}
-	former := aside.Latest(files.OwnFile)
+	files, _ := c.Files(ctx) // an older daemon does not list them
+	file := cmp.Or(files.OwnFile, config.DefaultFile)
+	former := aside.Latest(file)
 	if former == "" {
 		return ""
 	}
-	return fmt.Sprintf("This host runs nothing, because the cluster has no pushed version and %s is missing or empty.\n"+
-		"If its previous file suits this cluster, run `cp -p %s %[1]s && keepmesh reload`.", files.OwnFile, former)
+	return fmt.Sprintf("This host runs nothing, because the cluster has no pushed version and %s has no instance.\n"+
+		"If its previous file suits this cluster, run `cp -pb %s %[1]s && keepmesh reload`.", file, former)
+}
+
+// formerFileHint is formerFileNote for a host whose daemon has yet to be started. It continues a sentence.
+func formerFileHint() string {
+	former := aside.Latest(config.DefaultFile)
+	if former == "" || hasText(config.File(config.DefaultFile)) {
+		return ""
+	}
+	return ". Unless the cluster has a pushed version, this host runs nothing until you restore " + former
 }
 
 // isWitness reports whether the queried node is a witness.
@@ -324,7 +335,7 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 		written = true
 	}
 	if noManager != nil {
-		return written, fmt.Errorf("%s is written, but there is no systemd to start the daemon; start `keepmesh run` to continue", config.DefaultMeshFile)
+		return written, fmt.Errorf("%s is written, but there is no systemd to start the daemon; start `keepmesh run` to continue%s", config.DefaultMeshFile, formerFileHint())
 	}
 	if said, err := systemctl(append(start, unit+".service")...); err != nil {
 		if state, _ := systemctl("show", "--property=LoadState", "--value", unit+".service"); strings.TrimSpace(state) == "not-found" {
