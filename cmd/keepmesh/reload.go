@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -48,11 +47,10 @@ func reloadCommand() *cobra.Command {
 			for _, warning := range r.Warnings {
 				fmt.Fprintln(w, "warning: "+warning)
 			}
-			hint := "; see the log"
-			if strings.HasSuffix(r.Summary, " 0 problems") {
-				hint = ""
+			fmt.Fprintln(w, "active: "+r.Summary)
+			for _, problem := range r.Problems {
+				fmt.Fprintln(w, "  "+problem)
 			}
-			fmt.Fprintln(w, "active: "+r.Summary+hint)
 		})
 		if err == nil && (r.Refused != "" || len(r.Mistakes) > 0) {
 			return exitError{code: 2}

@@ -105,7 +105,7 @@ func (p *process) serveReload(w http.ResponseWriter, r *http.Request, warnings f
 		host.Refuse(w, http.StatusGatewayTimeout, fmt.Errorf("%w; see the log and `keepmesh status`", err))
 		return
 	}
-	out := client.Reloaded{Refused: m.Err, Mistakes: errorTexts(m.Mistakes), Summary: m.Summary}
+	out := client.Reloaded{Refused: m.Err, Mistakes: errorTexts(m.Mistakes), Summary: m.Summary, Problems: m.Problems}
 	if m.Err == "" {
 		out.Warnings = warnings()
 	}
