@@ -263,7 +263,7 @@ func (i *Instance) backupsCell(s *Status, reasons *reasonFilter) string {
 		}
 	}
 	if len(folded) > 0 {
-		parts = append(parts, strings.Join(folded, ", ")+" (FAULT)")
+		parts = append(parts, phrase.Listed(folded)+" (FAULT)")
 	}
 	for n := range parts {
 		if len(parts[n]) < width/2 {

@@ -177,7 +177,7 @@ global_defs {
 }
 ` + "```" + `
 
-Other hosts then get the metrics and the health checks, and nothing else. In a file that keepalived also reads, write ` + "`#keepmesh: metrics_listen 0.0.0.0:7981`" + `. A ` + "`metrics_listen`" + ` in mesh.conf wins. A witness ignores a pushed value, because it may share its host, so set the port in its mesh.conf.
+Other hosts then get the metrics and the health checks, and nothing else. In a file that keepalived also reads, write ` + "`#keepmesh: metrics_listen 0.0.0.0:7981`" + `. A ` + "`metrics_listen`" + ` in mesh.conf wins, but ends when the node leaves its cluster. A witness ignores a pushed value, because it may share its host, so set the port in its mesh.conf.
 
 **Never forward the Unix socket to the network,** as with socat. Each client would get root's rights on the whole API, and could reload or reconfigure the node.
 
