@@ -15,7 +15,7 @@ import (
 )
 
 // ifdownTimeout is below the time after which the hook kills the command.
-const ifdownTimeout = 1700 * time.Millisecond
+const ifdownTimeout = 1500 * time.Millisecond
 
 // ifdownCommand is what the package's hook in /etc/network/if-down.d runs.
 func ifdownCommand() *cobra.Command {

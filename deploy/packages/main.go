@@ -114,10 +114,14 @@ func (r release) build(tool string) error {
 	return nil
 }
 
-const ifdownHook = "/etc/network/if-down.d/keepmesh"
+const (
+	ifdownHook = "/etc/network/if-down.d/keepmesh"
+	// ifupdown2 runs that one only after it has taken the link down.
+	ifupdown2Hook = "/etc/network/if-pre-down.d/keepmesh"
+)
 
 // formatOf has the repository's files that only one format installs.
-var formatOf = map[string]string{ifdownHook: "deb"}
+var formatOf = map[string]string{ifdownHook: "deb", ifupdown2Hook: "deb"}
 
 // testNames matches the comments with which the manual's source names the tests of a statement.
 var testNames = regexp.MustCompile(` ?<!-- Test[\w ]+ -->`)
@@ -141,6 +145,7 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		{"deploy/dbus/org.keepalived.Vrrp1.conf", "/usr/share/dbus-1/system.d/keepmesh.conf", ""},
 		{"deploy/needrestart/keepmesh.conf", "/etc/needrestart/conf.d/", ""},
 		{"deploy/ifupdown/keepmesh", ifdownHook, ""},
+		{"deploy/ifupdown/keepmesh", ifupdown2Hook, ""},
 		{"README.md", docs + "/", ""},
 		{"CHANGELOG.md", docs + "/", ""},
 		{"docs", docs, ".md"},

@@ -187,8 +187,10 @@ func TestDebContents(t *testing.T) {
 			t.Errorf("%s: present %t, mode %o, want %o", path, ok, got, mode)
 		}
 	}
-	if got := modes[ifdownHook] & 0o7777; got != 0o755 {
-		t.Errorf("%s has mode %o, so ifdown would not run it", ifdownHook, got)
+	for _, hook := range []string{ifdownHook, ifupdown2Hook} {
+		if got := modes[hook] & 0o7777; got != 0o755 {
+			t.Errorf("%s has mode %o, so ifdown would not run it", hook, got)
+		}
 	}
 	if got := string(data["/usr/bin/keepmesh"]); got != "for arm64" {
 		t.Errorf("the binary is %q", got)

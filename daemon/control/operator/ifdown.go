@@ -16,7 +16,7 @@ import (
 
 const (
 	// ifdownTime bounds the whole handover, because ifdown waits for it.
-	ifdownTime = 1500 * time.Millisecond
+	ifdownTime = 1300 * time.Millisecond
 	// ifdownStatusTime is the part of it in which the other nodes must report their state.
 	ifdownStatusTime = 700 * time.Millisecond
 	// ifdownAbsence is how long an instance stays a last resort if its interface does not go down.
