@@ -9,12 +9,15 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // rsaCertificate returns a certificate that is signed by ca, or by itself if ca is nil.
@@ -111,4 +114,25 @@ func TestHealthCheckSettingsDoNotWeakenHTTPTLS(t *testing.T) {
 		conn.Close()
 		raw.Close()
 	}
+}
+
+func TestMetricsListenerUsesHTTPTLS(t *testing.T) {
+	ca := rsaCertificate(t, 1024, nil)
+	beside := &Listener{cfg: &config.Mesh{HTTPTLS: tlsFiles(t, rsaCertificate(t, 1024, &ca), ca)}}
+	if err := beside.ReloadTLS(os.ReadFile); err != nil {
+		t.Fatal(err)
+	}
+	virtual.Test(t, func(t *testing.T) {
+		at := netip.MustParseAddrPort("127.0.0.1:7981")
+		defer newServer(new(fakeNode)).ListenForMetrics(at, beside).Close()
+		time.Sleep(time.Second)
+		conn, err := sockets.Dial(t.Context(), new(net.Dialer), "tcp", at.String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if err := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).Handshake(); err != nil {
+			t.Error(err)
+		}
+	})
 }
