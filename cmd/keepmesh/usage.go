@@ -20,7 +20,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
-	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // answerMisuse adds the usage and examples to errors about arguments, and makes an unknown
@@ -183,8 +182,11 @@ func namedWitnesses() (list []cluster.Witness) {
 }
 
 // witnessRunDirs returns the run directories of the witnesses on this host.
-func witnessRunDirs() []string {
-	return xslices.Map(namedWitnesses(), func(w cluster.Witness) string { return w.RunDir() })
+func witnessRunDirs() (dirs []string) {
+	for _, w := range namedWitnesses() {
+		dirs = append(dirs, w.RunDir())
+	}
+	return dirs
 }
 
 // ownUnit returns the service that runs keepmesh on this host. With a drop-in, that is
