@@ -104,6 +104,9 @@ func (i *instance) noteDefence(now vrrp.Instant, d *defence) {
 
 // reportConflict names a host that has announced an address of a master.
 func (p *process) reportConflict(i *instance, dev string, c netif.Claim) {
+	if i.conflict == nil { // forgotten since the claim, because another disputed address was released
+		p.awaitConflictEnd(i, c, speaker.Now())
+	}
 	code, claimant := reasoncode.DuplicateIP, c.MAC.String()
 	if member := p.speaker.MemberWithMAC(c.MAC); member != "" {
 		if i.conflict.member == member {

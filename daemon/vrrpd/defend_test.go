@@ -70,6 +70,24 @@ func TestClaimOfASuccessorIsNotAnswered(t *testing.T) {
 	}
 }
 
+// A member claims two addresses, and a reload removes the second one before the first is answered.
+func TestClaimIsReportedAfterItsConflictWasForgotten(t *testing.T) {
+	kept := netif.Claim{VIP: netip.MustParseAddr("10.0.0.100"), MAC: netif.MAC{2, 5: 2}}
+	removed := netif.Claim{VIP: kept.VIP.Next(), MAC: kept.MAC}
+	p := newLeaseCluster(t).holder
+	i := &instance{holding: true, settings: &settings.Instance{}, vips: []netip.Addr{kept.VIP, removed.VIP}}
+	p.instances, p.planner = []*instance{i}, plan.New()
+	p.backlog.messages = nil
+	p.handleConflict("eth0", kept)
+	p.handleConflict("eth0", removed)
+	i.vips = i.vips[:1]
+	p.followConflict(i, speaker.Now())
+	p.reportConflict(i, "eth0", kept)
+	if len(p.backlog.messages) != 1 {
+		t.Errorf("got %d events, want 1", len(p.backlog.messages))
+	}
+}
+
 // exchangeClaims lets two masters defend an address, until the previous holder releases it after the
 // given time. The successor also gains a second address, from another host that is just as late. It
 // returns how long the last announcement of the previous holder stays unanswered.
