@@ -74,7 +74,7 @@ func heldOn(snap *ipc.Snapshot, dev string) (names []string) {
 }
 
 // replaceable returns the instances that another router may take over, and whether a member is known to be
-// ready for one. Backups outside the cluster are silent, so it assumes one if no other member has the instance.
+// ready for one. Backups outside the cluster are silent, so it assumes one if no other member may have the instance.
 func (o *Operator) replaceable(ctx context.Context, held []string) (names []string, hasSuccessor bool) {
 	if len(held) == 0 {
 		return nil, false
@@ -88,13 +88,17 @@ func (o *Operator) replaceable(ctx context.Context, held []string) (names []stri
 	isMember := func(p status.Peer) bool {
 		return slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == p.Node })
 	}
+	// The instances of a router that has stopped are unknown.
+	isRouterMissing := slices.ContainsFunc(s.AllMembers(), func(m status.Member) bool {
+		return m.Status != status.MemberAlive && m.Role != status.RoleWitness
+	})
 	for i := range xslices.Refs(s.Instances) {
 		switch {
 		case !slices.Contains(held, i.Name):
 		case slices.ContainsFunc(i.Peers, isReady):
 			names = append(names, i.Name)
 			hasSuccessor = true
-		case !slices.ContainsFunc(i.Peers, isMember):
+		case !isRouterMissing && !slices.ContainsFunc(i.Peers, isMember):
 			names = append(names, i.Name)
 		}
 	}

@@ -55,14 +55,16 @@ func TestIfdownOverrideEndsWhenTheLinkIsDown(t *testing.T) {
 }
 
 func TestIfdownKeepsWhatNoMemberCanTake(t *testing.T) {
-	play(t, []int{200, 100}, func(w *world) {
-		w.change(func() { w.node("lb2").off = true })
-		lb1 := w.node("lb1")
-		lb1.ifdown("eth0")
-		if snap, _ := lb1.last(); !holds(&snap, "VI_1") || lb1.applied != (host.Override{}) {
-			t.Errorf("the only node has given way: %s", w.summary())
-		}
-	})
+	for how, stopped := range map[string]bool{"died": false, "stopped": true} {
+		play(t, []int{200, 100}, func(w *world) {
+			w.change(func() { w.node("lb2").off, w.node("lb2").stopped = true, stopped })
+			lb1 := w.node("lb1")
+			lb1.ifdown("eth0")
+			if snap, _ := lb1.last(); !holds(&snap, "VI_1") || lb1.applied != (host.Override{}) {
+				t.Errorf("the backup has %s, and the holder has given way: %s", how, w.summary())
+			}
+		})
+	}
 }
 
 // Without a cluster, the holder cannot know whether it has a backup.

@@ -72,6 +72,7 @@ type node struct {
 	slow      time.Duration // extra delay before it takes over
 	old       bool          // runs a previous release, without the newer requests
 	off, hung bool
+	stopped   bool // with off: it has announced its stop, so its instance is unknown
 	gone      bool // has just died, so calls to it hang
 	removed   bool // a reload has removed its instance
 
@@ -399,6 +400,9 @@ func (n *node) Status(context.Context) status.Status {
 		if x.isAway() {
 			n.w.mu.Lock()
 			m.Status, r.Instances = "dead", []ipc.InstanceStatus{x.instance()} // its last gossip
+			if x.stopped {
+				m.Status, r.Instances = status.MemberLeft, nil
+			}
 			n.w.mu.Unlock()
 		} else {
 			r = x.report()
