@@ -51,6 +51,14 @@ func (i *instance) expectPreviousHolder(now vrrp.Instant, added addressesByDev) 
 		i.answered -= claimsBeforeBackoff * len(x.vips)
 	}
 	i.conflictAt = now
+	i.gainedAt = now
+}
+
+// isPreviousHolder reports whether a claim comes from a member that is about to apply the same push. Until
+// then its kernel uses the address in ARP packets, which are answered but are no conflict.
+func (p *process) isPreviousHolder(now vrrp.Instant, i *instance, c netif.Claim) bool {
+	hasJustGained := i.gainedAt != 0 && now.Sub(i.gainedAt) < claimGap
+	return hasJustGained && p.speaker.MemberWithMAC(c.MAC) != ""
 }
 
 // handleConflict defends a held address that another host has announced. A gratuitous ARP points
@@ -76,6 +84,10 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 		}
 		if at := p.speaker.Availability.RestrainedUntil(i.id); at > now {
 			p.defences.add(defence{of: i.id, dev: dev, claim: c, at: at})
+			continue
+		}
+		if p.isPreviousHolder(now, i, c) {
+			p.defences.add(defence{of: i.id, dev: dev, claim: c, at: now.Add(claimBurst)})
 			continue
 		}
 		p.defences.add(i.planDefence(now, dev, c))

@@ -88,6 +88,30 @@ func TestClaimIsReportedAfterItsConflictWasForgotten(t *testing.T) {
 	}
 }
 
+// Until the previous holder has applied the push too, its kernel uses the address in ARP packets.
+func TestPreviousHolderIsNotReportedDuringAPush(t *testing.T) {
+	vip := netip.MustParseAddr("10.0.0.100")
+	member, foreign := netif.MAC{2, 5: 2}, netif.MAC{2, 5: 9}
+	for name, c := range map[string]struct {
+		mac        netif.MAC
+		gainedAgo  time.Duration
+		isReported bool
+	}{
+		"a member during the push":       {member, -time.Minute, false}, // the test may be slow
+		"a member after the push":        {member, claimGap, true},
+		"a foreign host during the push": {foreign, -time.Minute, true},
+	} {
+		p := newLeaseCluster(t).holder
+		i := &instance{holding: true, settings: &settings.Instance{}, vips: []netip.Addr{vip}}
+		p.instances, p.planner = []*instance{i}, plan.New()
+		i.expectPreviousHolder(speaker.Now().Add(-c.gainedAgo), addressesByDev{{"eth0", i.vips}})
+		p.handleConflict("eth0", netif.Claim{VIP: vip, MAC: c.mac})
+		if len(p.defences) != 1 || p.defences[0].isFirst != c.isReported {
+			t.Errorf("%s: got %+v", name, p.defences)
+		}
+	}
+}
+
 // exchangeClaims lets two masters defend an address, until the previous holder releases it after the
 // given time. The successor also gains a second address, from another host that is just as late. It
 // returns how long the last announcement of the previous holder stays unanswered.
