@@ -32,7 +32,7 @@ func (s *portScan) findDuplicates(ctx context.Context, g *segment, a netip.Addr,
 	if err != nil || len(fresh) == 0 {
 		return err
 	}
-	if now, known := s.currentHolder(ctx, g.instanceOf[a], true); !known || now != *h {
+	if now, known := s.currentHolder(ctx, g, a, true); !known || now != *h {
 		return nil // the address has just moved
 	}
 	s.readLocalMACs() // an interface of this host may be new
@@ -55,7 +55,7 @@ func (s *portScan) findDuplicates(ctx context.Context, g *segment, a netip.Addr,
 		}
 		fresh = slices.DeleteFunc(fresh, func(x lan.Duplicate) bool { return again.MACs[x.MAC] <= boolToInt(x.Twice) })
 	}
-	if now, known := s.currentHolder(ctx, g.instanceOf[a], true); known && now == *h {
+	if now, known := s.currentHolder(ctx, g, a, true); known && now == *h {
 		for _, x := range fresh {
 			if !s.mayHaveHeld(ctx, g, a, x, first) {
 				s.addDuplicate(g, a, x, h, first)
@@ -110,7 +110,7 @@ func (s *portScan) unexpected(ctx context.Context, g *segment, a netip.Addr, h *
 		return others, nil
 	}
 	// Only from 0.0.0.0 do all of a member's interfaces reply as they do for the floating address.
-	now, _ := s.currentHolder(ctx, g.instanceOf[a], false)
+	now, _ := s.currentHolder(ctx, g, a, false)
 	holderReply, err := s.lan.Probe(ctx, lan.Request{Target: holder, FromZero: now == *h && h.onLAN && g.members[h.holder] != ""})
 	if err != nil {
 		return nil, err

@@ -61,6 +61,25 @@ func TestFindingsOfARemovedAddressAreDropped(t *testing.T) {
 	}
 }
 
+// A push has moved an address to an instance that another node holds, and the segments are not updated yet.
+func TestMovedAddressIsNotComparedWithItsPreviousHolder(t *testing.T) {
+	p := &fakeProcess{snap: ipc.Snapshot{Instances: []ipc.InstanceStatus{
+		{Name: "VI_1", VIPs: []string{"10.0.0.100/24"}},
+		{Name: "VI_2", VIPs: []string{"10.0.0.101/24"}},
+	}}}
+	s := &portScan{Scanner: NewScanner(p, nil, nil, true, nil)}
+	kept, moved := netip.MustParseAddr("10.0.0.100"), netip.MustParseAddr("10.0.0.101")
+	g := &segment{dev: "eth0", instanceOf: map[netip.Addr]string{kept: "VI_1", moved: "VI_1"}}
+	for a, want := range map[netip.Addr]bool{kept: true, moved: false} {
+		if _, known := s.currentHolder(context.Background(), g, a, false); known != want {
+			t.Errorf("the holder of %s is known: %v", a, known)
+		}
+	}
+	if len(s.moved) == 0 {
+		t.Error("the segments are not updated")
+	}
+}
+
 func TestDuplicateIsOneEventPerAppearance(t *testing.T) {
 	p := new(fakeProcess)
 	l := NewScanner(p, lostPeer{}, nil, true, nil)

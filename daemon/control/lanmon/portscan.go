@@ -174,9 +174,9 @@ func (s *portScan) state(g *segment, a netip.Addr) *addressState {
 	return s.addresses[key]
 }
 
-// currentHolder returns who holds an instance, from the last snapshot or a fresh one. It fails if
+// currentHolder returns who holds an address, from the last snapshot or a fresh one. It fails if
 // the vrrp process does not reply, since another node may have taken over during its stall.
-func (s *portScan) currentHolder(ctx context.Context, name string, fresh bool) (holderState, bool) {
+func (s *portScan) currentHolder(ctx context.Context, g *segment, a netip.Addr, fresh bool) (holderState, bool) {
 	snap := s.proc.LastSnapshot()
 	if fresh {
 		ctx, cancel := context.WithTimeout(ctx, moveTime)
@@ -186,8 +186,9 @@ func (s *portScan) currentHolder(ctx context.Context, name string, fresh bool) (
 			return holderState{}, false
 		}
 	}
-	i := snap.Named(name)
-	if i == nil {
+	i := snap.Named(g.instanceOf[a])
+	if i == nil || i.Place(a.String()) < 0 {
+		s.moved.Ring() // a reload has outdated the segment
 		return holderState{}, false
 	}
 	return holderStateOf(i), true
@@ -201,7 +202,7 @@ func (s *portScan) probeFloating(ctx context.Context, g *segment, a netip.Addr, 
 func (s *portScan) probe(ctx context.Context, g *segment, a netip.Addr) error {
 	x := s.state(g, a)
 	x.probed, x.followUp = time.Now(), false
-	h, known := s.currentHolder(ctx, g.instanceOf[a], false)
+	h, known := s.currentHolder(ctx, g, a, false)
 	if !known {
 		return errGone
 	}
@@ -254,7 +255,7 @@ func (s *portScan) handleMiss(ctx context.Context, g *segment, a netip.Addr, x *
 		_, _ = s.lan.Test(ctx, on, func() []lan.Control { return s.controls(g, on, x.holder.holder) })
 		s.tested[on] = time.Now()
 	}
-	if h, known := s.currentHolder(ctx, g.instanceOf[a], true); !known || h != x.holder || s.lan.Support(on) != lan.Works {
+	if h, known := s.currentHolder(ctx, g, a, true); !known || h != x.holder || s.lan.Support(on) != lan.Works {
 		return ctx.Err()
 	}
 	if s.markUnreachable(g, a, x.holder.holder, x.since) {

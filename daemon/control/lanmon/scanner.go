@@ -29,7 +29,7 @@ type Scanner struct {
 	lan        *lan.Client
 	log        *slog.Logger
 	singlePath bool      // the mesh has one bind address, so its traffic uses one LAN
-	moved      bell.Bell // signals that this node has taken or released an instance
+	moved      bell.Bell // signals that this node has taken or released an instance, or that a segment is outdated
 	silent     silentHosts
 
 	mu          sync.Mutex
@@ -60,7 +60,7 @@ const (
 	updateShare = 2000
 )
 
-var errGone = errors.New("the instance is no longer configured")
+var errGone = errors.New("the instance no longer has the address")
 
 // NewScanner returns a Scanner for one mesh session. singlePath is true if the mesh has only one
 // bind address.
