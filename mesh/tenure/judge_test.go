@@ -49,3 +49,17 @@ func TestWhichRepliesKeepANodeWaiting(t *testing.T) {
 		}
 	}
 }
+
+// A voter on its own machine rarely waits, so the search does not reach this case.
+func TestCopiesDoNotConfirmEachOtherBesideAWaitingOriginal(t *testing.T) {
+	for hasStayed, want := range map[bool]Next{true: Wait, false: Bind} {
+		a := Application{
+			Self: "A", Claim: Claim{Term: 1}, Machine: Machine{Boot: "second"}, Former: &Machine{Boot: "first"},
+			Voters: []string{"A", "B", "C"}, Complete: true,
+			Words: []Word{{Node: "B", Waits: true}, {Node: "C", Waits: true, Stayed: hasStayed, Met: []string{"A", "B"}}},
+		}
+		if got := a.Judge().Next; got != want {
+			t.Errorf("if the third voter has stayed (%t), the next step is %d, want %d", hasStayed, got, want)
+		}
+	}
+}

@@ -95,13 +95,6 @@ func TestSearchFindsMutants(t *testing.T) {
 				}
 			})
 		},
-		"a booting voter has met nobody": func(r *rules) {
-			r.judge = judge(func(a *Application) {
-				for n := range a.Words {
-					a.Words[n].Stayed = false
-				}
-			})
-		},
 		"a voter with two starts has two words": func(r *rules) {
 			r.judge = judge(func(a *Application) {
 				others := a.others()
@@ -121,7 +114,6 @@ func TestSearchFindsMutants(t *testing.T) {
 	soon := map[string]uint64{
 		"a word does not bind":                  3203,
 		"copies vouch for each other":           52,
-		"a booting voter has met nobody":        834023980607,
 		"a voter with two starts has two words": 2753,
 	}
 	for name, change := range mutants {
