@@ -100,6 +100,7 @@ func (l *loader) handed(t *testing.T, text string) []any {
 	balancing := translate.LVS(model, translate.Host{})
 	balancing.Virtual = nil // refers to the model
 	v.Summary, v.Mistakes, v.Known, v.Control.Defects = "", nil, nil, nil
+	v.Problems = nil                          // they have line numbers
 	v.Loaded, v.Facts = restart.Loaded{}, nil // inputs, not settings
 	return []any{v, balancing}
 }
