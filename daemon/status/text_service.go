@@ -3,7 +3,6 @@ package status
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -47,24 +46,9 @@ func (s *Status) headline() string {
 		return s.clusterLine()
 	}
 	if fencing := s.fencingSummary(); fencing != "" {
-		return s.Summary() + ". " + fencing + ". " + s.clusterLine() + s.alarmNote()
+		return s.Summary() + ". " + fencing + ". " + s.clusterLine()
 	}
-	return s.Summary() + ". " + s.clusterLine() + s.alarmNote()
-}
-
-// alarmNote ends the headline with the start of the worst alarm, if the verdict does not explain that.
-// Nagios sends only this line.
-func (s *Status) alarmNote() string {
-	const maxLength = 120 // characters
-	isFaultless := s.Service.State == Redundant || s.Service.Reason == reasoncode.NoBackup
-	if !isFaultless || len(s.Alarms) == 0 || s.Alarms[0].Severity.Code() == 0 || s.Alarms[0].Service != "" {
-		return ""
-	}
-	text, _, _ := strings.Cut(s.Alarms[0].Text, ". ")
-	if letters := []rune(text); len(letters) > maxLength {
-		text = string(letters[:maxLength]) + "..."
-	}
-	return ". Alarm: " + strings.Join(strings.Fields(text), " ")
+	return s.Summary() + ". " + s.clusterLine()
 }
 
 func (s *Status) clusterLine() string {

@@ -113,11 +113,3 @@ func TestMajorityWithoutALeaderIsNotCalledLost(t *testing.T) {
 		}
 	}
 }
-
-func TestFirstLineNamesAnAlarmThatTheVerdictDoesNot(t *testing.T) {
-	in := manyOnAPair(1, func(*status.Node, bool) {})
-	in.Self.Alarms = []status.Alarm{status.NewAlarm(status.OfGate, "the gate is gone. Reload")}
-	if got := statusLines(in)[0]; !strings.HasSuffix(got, ". Alarm: lb2: the gate is gone") {
-		t.Errorf("got %q", got)
-	}
-}
