@@ -54,7 +54,7 @@ func (i *instance) expectPreviousHolder(now vrrp.Instant, added addressesByDev) 
 	i.gainedAt = now
 }
 
-// isPreviousHolder reports whether a claim comes from a member that is about to apply the same push. Until
+// isPreviousHolder reports whether a claim comes from a member that is about to release the address. Until
 // then its kernel uses the address in ARP packets, which are answered but are no conflict.
 func (p *process) isPreviousHolder(now vrrp.Instant, i *instance, c netif.Claim) bool {
 	hasJustGained := i.gainedAt != 0 && now.Sub(i.gainedAt) < claimGap

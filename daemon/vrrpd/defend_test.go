@@ -112,6 +112,18 @@ func TestPreviousHolderIsNotReportedDuringAPush(t *testing.T) {
 	}
 }
 
+// A preempted holder has the address until it has read the advert.
+func TestPreviousHolderIsNotReportedAtATakeover(t *testing.T) {
+	p := newLeaseCluster(t).holder
+	i := &instance{continues: true, settings: &settings.Instance{}} // so that the kernel is left alone
+	p.instances, p.planner = []*instance{i}, plan.New()
+	began := speaker.Now()
+	p.hold([]vrrp.InstanceID{0}, nil)
+	if !p.isPreviousHolder(began, i, netif.Claim{MAC: netif.MAC{2, 5: 2}}) {
+		t.Error("a member's claim counts as a conflict")
+	}
+}
+
 // exchangeClaims lets two masters defend an address, until the previous holder releases it after the
 // given time. The successor also gains a second address, from another host that is just as late. It
 // returns how long the last announcement of the previous holder stays unanswered.

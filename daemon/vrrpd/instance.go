@@ -42,7 +42,7 @@ type instance struct {
 
 	claimedBy      netif.MAC    // the last host that announced one of its addresses
 	claimedAt      vrrp.Instant // when the last claim arrived that did not have to wait for the gap
-	gainedAt       vrrp.Instant // when a reload last added addresses to the master; 0: never
+	gainedAt       vrrp.Instant // when it last gained addresses, by a takeover or a reload; 0: never
 	conflictAt     vrrp.Instant // when the last conflicting announcement arrived
 	conflict       *conflict    // nil once the conflict has ended
 	answered       int          // answers since the conflict began; see also expectPreviousHolder

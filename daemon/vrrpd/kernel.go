@@ -22,9 +22,11 @@ func (p *process) Hold(ids []vrrp.InstanceID, failed func(vrrp.HoldFailed)) {
 
 func (p *process) hold(ids []vrrp.InstanceID, failed func(vrrp.HoldFailed)) {
 	owners := p.owners[:0]
+	now := speaker.Now()
 	for _, id := range ids {
 		i := p.instances[id]
 		i.holding, i.awaits, i.overlapEnd = true, nil, 0
+		i.gainedAt = now
 		i.disruption = disruption{}
 		p.firewall.block(i)
 		if !i.continues { // otherwise its lease may not cover all addresses, and gain adds the others
