@@ -214,7 +214,7 @@ type stored struct {
 	Boot string        `json:"boot,omitempty"`
 	Up   time.Duration `json:"up_ns,omitempty"`
 	// Previous is set in the first line after a rotation, to the time of the event before. If the oldest
-	// line has it, the file with that event has been overwritten. Earlier releases do not write it.
+	// line has it, the file with that event has been overwritten. Releases before capability 14 do not write it.
 	Previous time.Time `json:"previous,omitzero"`
 }
 

@@ -31,7 +31,7 @@ type Obstacle struct {
 	// IsOutage, in Unserved, means that the node gets the clients, and that the real servers are dead. It is
 	// not set with a sorry server, or if an operator has drained the last live server.
 	IsOutage bool `json:"outage,omitempty"`
-	// Sorry is the address of the sorry server, if that gets the clients. Earlier releases report none.
+	// Sorry is the address of the sorry server, if that gets the clients. Releases before capability 14 report none.
 	Sorry string `json:"sorry,omitempty"`
 }
 

@@ -39,7 +39,7 @@ type usageReply struct {
 	Shared bool `json:"shared,omitempty"`
 	// Silent are the addresses whose probe got no reply. Nodes before capability 10 list none.
 	Silent []netip.Addr `json:"silent,omitempty"`
-	// Replied are the addresses whose probe got a reply. Nodes up to capability 13 may list none.
+	// Replied are the addresses whose probe got a reply. Nodes before capability 14 list none.
 	Replied []netip.Addr `json:"replied,omitempty"`
 }
 
