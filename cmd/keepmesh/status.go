@@ -49,7 +49,7 @@ func statusCommand() *cobra.Command {
 			return watchStatus(cmd)
 		}
 		if cmd.Flags().Changed("wait") {
-			return awaitHealthy(cmd, wait)
+			return awaitHealthy(cmd, wait, check)
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
 		defer cancel()

@@ -18,7 +18,7 @@ const (
 )
 
 // awaitHealthy implements status --wait. The daemon need not be running yet.
-func awaitHealthy(cmd *cobra.Command, limit time.Duration) error {
+func awaitHealthy(cmd *cobra.Command, limit time.Duration, isCheck bool) error {
 	if limit < 0 {
 		return fmt.Errorf("--wait %s is negative; use a duration such as 2m", limit)
 	}
@@ -36,6 +36,9 @@ func awaitHealthy(cmd *cobra.Command, limit time.Duration) error {
 			return answer(cmd, s, nil, statusText(cmd, &s))
 		}
 		if time.Now().After(deadline) || !clock.Wait(cmd.Context(), healthPollInterval) {
+			if err != nil && isCheck && !inJSON(cmd) {
+				return checkFailed(cmd, err)
+			}
 			if err == nil && inJSON(cmd) {
 				if err := printJSON(cmd.OutOrStdout(), s); err != nil {
 					return err
