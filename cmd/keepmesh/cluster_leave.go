@@ -78,7 +78,7 @@ func (d *departure) run() error {
 	case err != nil:
 		return err
 	case plan.Action == leave.Finish:
-		return d.finish()
+		return d.finish(plan.Warnings)
 	case plan.Action == leave.ContinueAlone:
 		return d.continueAlone(&facts.Export)
 	}
@@ -232,7 +232,10 @@ func (d *departure) endSession() error {
 }
 
 // finish handles a host whose mesh.conf was set aside earlier.
-func (d *departure) finish() error {
+func (d *departure) finish(warnings []string) error {
+	for _, warning := range warnings {
+		fmt.Fprintln(d.out, "warning: "+warning)
+	}
 	if cluster.HasState(d.host.Mesh.DataDir) {
 		if err := d.host.SetStateAside(d.out); err != nil {
 			return unfinished(err)

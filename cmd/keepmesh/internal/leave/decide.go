@@ -28,18 +28,21 @@ type Facts struct {
 
 	HasOwnFile      bool
 	OwnFileCompetes bool
+	// OwnFileSharesAddress is OwnFileCompetes without VRIDs and marks, which a host may reuse on another network.
+	OwnFileSharesAddress bool
 	// Export is set only if the node is the last member.
 	Export Export
 }
 
 // Facts collects the facts about the host. s is nil unless a daemon runs with a mesh.
 func (h *Host) Facts(name string, s *status.Status) (f Facts, err error) {
-	dir := h.Mesh.DataDir
+	dir, served := h.Mesh.DataDir, h.Served()
 	f = Facts{
 		Name: name, Status: s, HasMeshFile: aside.Exists(h.MeshFile),
 		IsMember: h.IsMember(), IsCopy: cluster.IsCopy(dir), WasSoleMember: cluster.IsSoleMember(dir),
 		HasDeparted: cluster.ServedAtDeparture(dir) != nil,
-		HasOwnFile:  h.HasOwnFile(), OwnFileCompetes: h.OwnFileCompetes(h.Served()),
+		HasOwnFile:  h.HasOwnFile(), OwnFileCompetes: h.OwnFileCompetes(served),
+		OwnFileSharesAddress: h.ownFileClaims(served, addressesOf),
 	}
 	if !f.hasLeft() && f.isLast() {
 		f.Export, err = h.Export()
@@ -102,7 +105,7 @@ const (
 	ByOperator
 )
 
-// Plan is the decision about a host. All fields but Action describe a retirement.
+// Plan is the decision about a host. All fields but Action and Warnings describe a retirement.
 type Plan struct {
 	Action       Action
 	Removal      Removal
@@ -114,9 +117,12 @@ type Plan struct {
 // Decide returns what to do with a host, or why it must not leave without force.
 func Decide(f *Facts, force bool) (Plan, error) {
 	switch {
-	case f.hasLeft() && f.HasDeparted && f.OwnFileCompetes:
+	case f.hasLeft() && f.HasDeparted && f.OwnFileSharesAddress:
 		const warning = "this host has left before, but its keepalived.conf has addresses of the cluster again. It stops without knowing whether another host holds them"
 		return Plan{Action: Retire, Warnings: []string{warning}}, nil
+	case f.hasLeft() && f.HasDeparted && f.OwnFileCompetes:
+		const warning = "keepalived.conf has only other addresses, but shares a virtual_router_id, fwmark or virtual server group with the cluster. Change a shared virtual_router_id if both use one network"
+		return Plan{Action: Finish, Warnings: []string{warning}}, nil
 	case f.hasLeft():
 		return Plan{Action: Finish}, nil
 	case f.isLast() && !f.Export.IsIdle:

@@ -35,7 +35,7 @@ func TestDecide(t *testing.T) {
 		"a copy of the last member":   {Facts{HasMeshFile: true, IsCopy: true, WasSoleMember: true}, "", Retire, NoRemoval},
 		"it has continued alone":      {Facts{HasOwnFile: true, OwnFileCompetes: true}, "", Finish, NoRemoval},
 		"it has only other addresses": {Facts{HasDeparted: true, HasOwnFile: true}, "", Finish, NoRemoval},
-		"it competes again":           {Facts{HasDeparted: true, HasOwnFile: true, OwnFileCompetes: true}, "", Retire, NoRemoval},
+		"it competes again":           {Facts{HasDeparted: true, HasOwnFile: true, OwnFileCompetes: true, OwnFileSharesAddress: true}, "", Retire, NoRemoval},
 	} {
 		if _, err := Decide(&c.facts, false); (err != nil) != (c.refusal != "") || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
 			t.Errorf("%s: got %v, want %q", name, err, c.refusal)
@@ -60,6 +60,8 @@ func TestRepeatedLeave(t *testing.T) {
 	}{
 		"no file":                 {retire, "", Finish},
 		"only other addresses":    {retire, other, Finish},
+		"only the same VRID":      {retire, instance("51", "10.9.0.100", ""), Finish},
+		"only the same address":   {retire, instance("52", "10.0.0.100", ""), Retire},
 		"the cluster's addresses": {retire, served, Retire},
 		"the last member":         {continueAlone, served, Finish},
 	} {

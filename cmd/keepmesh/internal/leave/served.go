@@ -35,14 +35,17 @@ func (h *Host) clusterText() config.Source {
 
 // OwnFileCompetes reports whether keepalived.conf would take anything that the cluster serves. A file that
 // cannot be read might.
-func (h *Host) OwnFileCompetes(served []string) bool {
+func (h *Host) OwnFileCompetes(served []string) bool { return h.ownFileClaims(served, servedBy) }
+
+// ownFileClaims reports whether any of the claims of keepalived.conf is served, or the file cannot be read.
+func (h *Host) ownFileClaims(served []string, claims func(*config.Config) []string) bool {
 	if !h.HasOwnFile() {
 		return false
 	}
 	isServed := func(x string) bool { return slices.Contains(served, x) }
 	return slices.ContainsFunc([]string{h.NodeID, plainID()}, func(id string) bool {
 		c := load(config.File(h.OwnFile), id, nil)
-		return c == nil || slices.ContainsFunc(servedBy(c), isServed)
+		return c == nil || slices.ContainsFunc(claims(c), isServed)
 	})
 }
 
@@ -60,18 +63,29 @@ func servedBy(c *config.Config) (out []string) {
 	}
 	for _, i := range c.Instances {
 		out = append(out, fmt.Sprintf("IPv%d VRID %d", i.Family, i.VRID))
+	}
+	for _, v := range c.VirtualServers {
+		switch {
+		case v.Addr.IsValid():
+		case v.Group != "":
+			out = append(out, "group "+v.Group)
+		default:
+			out = append(out, fmt.Sprint("fwmark ", v.FwMark))
+		}
+	}
+	return append(out, addressesOf(c)...)
+}
+
+// addressesOf lists the addresses of the instances and virtual servers.
+func addressesOf(c *config.Config) (out []string) {
+	for _, i := range c.Instances {
 		for _, a := range i.Addresses() {
 			out = append(out, a.Prefix.Addr().String())
 		}
 	}
 	for _, v := range c.VirtualServers {
-		switch {
-		case v.Addr.IsValid():
+		if v.Addr.IsValid() {
 			out = append(out, v.Addr.String())
-		case v.Group != "":
-			out = append(out, "group "+v.Group)
-		default:
-			out = append(out, fmt.Sprint("fwmark ", v.FwMark))
 		}
 	}
 	return out
