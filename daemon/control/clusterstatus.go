@@ -192,7 +192,7 @@ func stoppedMembers(view mesh.View, voters []string) (out []diagnose.Absent) {
 	for n := range xslices.Refs(view.Nodes) {
 		if n.Status == mesh.Left && n.UUID != view.Self {
 			last := peerstatus.FromDigest(n)
-			out = append(out, diagnose.Absent{Name: n.Name, Role: string(n.Role), Voter: slices.Contains(voters, n.Name), Since: last.AsOf, Maintenance: last.Maintenance})
+			out = append(out, diagnose.Absent{Name: n.Name, UUID: n.UUID, Role: string(n.Role), Voter: slices.Contains(voters, n.Name), Since: last.AsOf, Maintenance: last.Maintenance})
 		}
 	}
 	return out

@@ -223,7 +223,7 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 			last = c.unreachable(in, &x, routers).about(silence(&x).reason, x.Name)
 			last.Text += mayStillHold(&x, in, routers)
 			if x.Unheard {
-				last.Text += in.removalAdvice(". Run", x.Name)
+				last.Text += in.removalAdvice(". Run", in.uuidOf(x.Name))
 				// It may have been stopped on purpose.
 				matters := slices.Contains(in.Voters, x.Name) || consequence(x.Name, routers) != ""
 				last.as(phrase.Either(matters, status.Warning, status.Advice))

@@ -28,6 +28,19 @@ func TestMissingNodesAreNamed(t *testing.T) {
 	}
 }
 
+// The advice may be followed when a successor with the same name runs.
+func TestRemovalAdviceNamesTheIdentity(t *testing.T) {
+	for name, in := range map[string]Input{
+		"stopped":   {Absent: []Absent{{Name: "lb3", UUID: "12-34", Voter: true}}},
+		"forgotten": {Others: []status.Node{{Name: "lb3", UUID: "1234", Unheard: true}}, Members: []status.Member{{Name: "lb3", UUID: "12-34"}}, Voters: []string{"lb3"}},
+	} {
+		in.Self, in.Quorum = status.Node{Name: "lb2", Live: true}, status.Quorum{Have: true, Voters: 3, Alive: 2}
+		if got := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(got, "`keepmesh cluster remove 12-34`") {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
+
 func TestAdviceFitsTheCause(t *testing.T) {
 	for want, x := range map[string]status.Node{
 		"have different cluster keys": {Live: true, KeyIDs: []string{"b"}, Signs: status.Signs{UDP: status.Silent}},
