@@ -136,12 +136,19 @@ type problem struct {
 	check     string    // otherwise the check that fails
 }
 
-// advice says how to push a version in which a check or a virtual server is meant to fail.
-func (w *problem) advice() string {
+// advice says how to push a version in which a check or a virtual server is meant to fail on n.
+func (w *problem) advice(n *Seen) string {
 	if w.fault != nil && len(w.fault.FaultChecks) == 0 {
 		return ""
 	}
-	return ". If that is intended, push with --now, which skips the canary, so an error reaches all nodes at once"
+	const now = ". If that is intended, push with --now, which skips the canary, so an error reaches all nodes at once"
+	tracks := func(i Instance) bool {
+		return slices.Contains(i.Failing, w.check) || slices.Contains(i.ReversedUp, w.check)
+	}
+	if w.fault != nil || slices.ContainsFunc(n.Instances, tracks) {
+		return now + ". Add --force if the check is meant to fail on every node"
+	}
+	return now
 }
 
 // problems returns the faults and failing checks that a node reports itself.
@@ -378,7 +385,7 @@ func (j *Judge) onNodes(now time.Duration, nodes []Seen, lasts lasting) (found [
 		for _, w := range n.problems() {
 			caused := !j.known(w.key+" "+n.Node) && !elsewhere(nodes, w.key) && !j.expected(nodes, &n, w)
 			if caused && !n.isRising(w.fault) && lasts(w.key+" "+n.Node, now, graceWrong, n.At) {
-				found = append(found, Bad{Node: n.Node, Why: w.text + w.advice()})
+				found = append(found, Bad{Node: n.Node, Why: w.text + w.advice(&n)})
 			}
 		}
 	}
