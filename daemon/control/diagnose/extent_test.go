@@ -104,6 +104,19 @@ func TestFirstLineNamesASorryServer(t *testing.T) {
 	}
 }
 
+func TestFirstLinePrefersAnOutageWithoutASorryServer(t *testing.T) {
+	in := manyOnAPair(2, func(n *status.Node, isHolder bool) {
+		balanceDead(n, isHolder, "tcp 10.0.1.1:%d", 2)
+		for _, list := range [][]status.Obstacle{n.Director.Obstacles, n.Director.Unserved} {
+			list[0].Instances, list[1].Instances = []string{"VI_0"}, []string{"VI_1"}
+			list[0].Sorry, list[0].IsOutage = "10.0.0.50:1", false
+		}
+	})
+	if got := statusLines(in)[0]; !strings.HasPrefix(got, "Not served: tcp 10.0.1.1:2 ") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestMajorityWithoutALeaderIsNotCalledLost(t *testing.T) {
 	for unwritable, want := range []string{", no leader", ", no quorum"} {
 		in := three()

@@ -19,6 +19,7 @@ type obstacle struct {
 	// one and several describe it for one node and for several, whose names replace nodeMark.
 	// several is empty if it is the same as one.
 	one, several string
+	hasSorry     bool // a sorry server gets the clients
 }
 
 // nodeMark cannot occur in a name or in the output of a script.
@@ -284,7 +285,7 @@ func (r *router) failsClients(v *view) (o obstacle, found bool) {
 	// A virtual server without a sorry server is the worse outage.
 	x := failed[max(0, slices.IndexFunc(failed, func(x virtualFailure) bool { return x.Sorry == "" }))]
 	text := x.Virtual + " does not work on " + nodeMark + " (" + x.Reason + ")" + status.SorryNote(x.Sorry)
-	return obstacle{reason: reasoncode.BalancerTrouble, node: v.node.Name, one: text}, true
+	return obstacle{reason: reasoncode.BalancerTrouble, node: v.node.Name, one: text, hasSorry: x.Sorry != ""}, true
 }
 
 // failingCheck returns the ID of a check that says that a backup's service is dead, or "".
