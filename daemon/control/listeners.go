@@ -68,7 +68,7 @@ func (s *httpService) report(n *status.Node) {
 }
 
 func metricsAlarm(err error) status.Alarm {
-	a := status.NewAlarm(status.OfMetrics, fmt.Sprintf("metrics_listen cannot be opened (%v). Free the port, or change metrics_listen and reload", err))
+	a := status.NewAlarm(status.OfMetrics, fmt.Sprintf("metrics_listen cannot be opened (%v). Free the port or add the address, or change metrics_listen and reload", err))
 	a.Subject = "metrics_listen"
 	return a
 }

@@ -134,7 +134,9 @@ func (m *Member) checkResetIsSafe(ctx context.Context) error {
 	case before >= 0 && after < 0:
 		return errors.New("without this node's vote the remaining live voters are no majority; first bring back a voter that is down, or add --force")
 	case before < 0 && !m.stateExistsElsewhere(ctx):
-		return errors.New("no other reachable node has the cluster's state, so a reset could lose it; if the others are lost permanently, run `keepmesh cluster recover`; otherwise bring back one of them first, or add --force")
+		return errors.New("no other reachable node has the cluster's state, so a reset could lose it; " +
+			"if the key has been rotated, copy the current key file here and reload; " +
+			"if the others are lost permanently, run `keepmesh cluster recover`; otherwise bring back one of them first, or add --force")
 	}
 	return nil
 }
