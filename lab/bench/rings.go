@@ -21,7 +21,9 @@ func rings(ctx context.Context, b *bench, _ setup) {
 	samples := b.times(2, compare.RingSamples, 2*compare.RingSamples)
 	rows := compare.RunRings(ctx, events, compare.RingOptions{
 		Bin: b.bin, Labs: min(b.labs, maxRingLabs) * len(compare.RingSystems()), Samples: samples, Logs: b.logs,
-		Progress: func(row *compare.RingRow, system compare.System, s compare.Series) { b.progress("%s, %s: %s", row, system, s) },
+		Progress: func(row *compare.RingRow, system compare.System, s compare.Series) {
+			b.progress("%s, %s: %s", row, system, s)
+		},
 	})
 	check(errors.Join(compare.WriteRingJSON(b.file, rows), compare.WriteRingTable(os.Stdout, rows)))
 	for _, row := range rows {
