@@ -81,7 +81,7 @@ recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts 
 	@.ci/need recipes
 	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
 	.ci/debs bin/debs $(OLDER_DEBS)
-	$(EARLIER_DEBS) KEEPMESH_PACKAGE="$$(ls "$(CURDIR)"/dist/*.deb)" $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
+	$(EARLIER_DEBS) KEEPMESH_PACKAGE="$$(ls "$(CURDIR)"/dist/*.deb)" $(GO) test -count=1 -timeout 90m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 )
@@ -35,6 +36,18 @@ func TestMethodsOverTheNetwork(t *testing.T) {
 	}
 }
 
+// awaitOpen waits until a listener has opened its port. Otherwise that could happen during a later test
+// that replaces sockets.Listen.
+func awaitOpen(t *testing.T, l *Listener) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		if _, err := os.Stat(l.addressFile); err == nil {
+			return
+		}
+	}
+	t.Fatal("the listener has not opened its port")
+}
+
 func TestTokensComeFromTheConfiguredDataDir(t *testing.T) {
 	cfg := &config.Mesh{DataDir: t.TempDir(), HTTPListen: netip.MustParseAddrPort("127.0.0.1:0")}
 	if err := os.WriteFile(filepath.Join(cfg.DataDir, tokensFile), []byte("read 0123456789abcdef wall\n"), 0o600); err != nil {
@@ -42,6 +55,7 @@ func TestTokensComeFromTheConfiguredDataDir(t *testing.T) {
 	}
 	l := newServer(new(fakeNode)).Listen(cfg, t.TempDir())
 	defer l.Close()
+	awaitOpen(t, l)
 	if l.server.IdleTimeout == 0 {
 		t.Error("idle connections never time out")
 	}
