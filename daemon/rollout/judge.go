@@ -382,14 +382,27 @@ func (j *Judge) onNodes(now time.Duration, nodes []Seen, lasts lasting) (found [
 		if !n.Runs {
 			continue
 		}
-		for _, w := range n.problems() {
+		problems := n.problems()
+		for _, w := range problems {
 			caused := !j.known(w.key+" "+n.Node) && !elsewhere(nodes, w.key) && !j.expected(nodes, &n, w)
 			if caused && !n.isRising(w.fault) && lasts(w.key+" "+n.Node, now, graceWrong, n.At) {
-				found = append(found, Bad{Node: n.Node, Why: w.text + w.advice(&n)})
+				shown := j.consequence(n.Node, w, problems)
+				found = append(found, Bad{Node: n.Node, Why: shown.text + shown.advice(&n)})
 			}
 		}
 	}
 	return found
+}
+
+// consequence returns the new FAULT that a failing check has caused on a node, or else w. That FAULT may
+// first appear one report after the check.
+func (j *Judge) consequence(node string, w problem, all []problem) problem {
+	for _, x := range all {
+		if x.fault != nil && slices.Contains(x.fault.FaultChecks, w.check) && !j.known(x.key+" "+node) {
+			return x
+		}
+	}
+	return w
 }
 
 // onLAN returns the problem that the probes show for an address with one holder, given the time of

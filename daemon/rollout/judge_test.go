@@ -299,3 +299,16 @@ func TestFinalWatchCountsProbes(t *testing.T) {
 		}
 	}
 }
+
+// A report can fall between the failure of a check and the FAULT that follows it.
+func TestRollbackNamesTheFaultThatFollowsACheck(t *testing.T) {
+	report := func(at time.Duration, i Instance) []Seen {
+		return []Seen{{Node: "a", At: at, Runs: true, Failing: []string{"script:web"}, Instances: []Instance{i}}}
+	}
+	j := Judge{}
+	j.Look(0, report(0, Instance{Name: "VI_1", State: "BACKUP"}), Answered{})
+	inFault := Instance{Name: "VI_1", State: "FAULT", FaultChecks: []string{"script:web"}}
+	if bad, _ := j.Look(graceWrong, report(graceWrong, inFault), Answered{}); !strings.HasPrefix(bad.Why, "VI_1 is in FAULT on a") {
+		t.Errorf("the reason is %q", bad.Why)
+	}
+}
