@@ -157,10 +157,13 @@ func versionText(cmd *cobra.Command, n uint64) (text *config.Bundle, nodeID stri
 	now, err := c.Configs(cmd.Context())
 	if err == nil {
 		text, err = c.ConfigText(cmd.Context(), n)
-		if err != nil {
+		if err == nil {
+			return text, config.ReadingID(text, now.IDOf(now.Node), "", now.Members...), nil
+		}
+		// A removal may have ended clustering between the two requests.
+		if _, off := c.Configs(cmd.Context()); off == nil {
 			return nil, "", err
 		}
-		return text, config.ReadingID(text, now.IDOf(now.Node), "", now.Members...), nil
 	}
 	files, _ := newClient(cmd).Files(cmd.Context()) // the first error says more
 	if files.DataDir == "" {
