@@ -130,7 +130,10 @@ func TestExport(t *testing.T) {
 func TestFindRefusesADataDirOfAnotherUser(t *testing.T) {
 	g := member(t, "", "")
 	if err := os.Chown(g.MeshFile, 64123, 64123); err != nil {
-		t.Skip("it needs root")
+		if os.Getenv("HA_REQUIRE") == "all" {
+			t.Fatal(err)
+		}
+		t.Skip("it needs root:", err)
 	}
 	if _, err := Find(g); err == nil || !strings.Contains(err.Error(), "data_dir") {
 		t.Errorf("root would rename files in a directory that an ordinary user has named: %v", err)
