@@ -44,7 +44,7 @@ VMEXEC   := -exec "'$(CURDIR)/bin/vmexec'"
 IN_GUEST := KEEPMESH_BIN="$(CURDIR)/$(BIN)" $(GO) test -count=1 -timeout 40m -v $(VMEXEC) ./daemon/e2e/guest
 
 # The packages of earlier releases that the recipes upgrade from.
-OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf 81c69e18 f5cff47f d7f26eac 3b1d0f29
+OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf 81c69e18 f5cff47f d7f26eac 3b1d0f29 f5efd894
 EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE="$(CURDIR)/bin/debs/former.deb" KEEPMESH_OLDER_PACKAGES="$(CURDIR)/bin/debs"
 
 .DEFAULT_GOAL := help

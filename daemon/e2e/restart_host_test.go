@@ -134,7 +134,7 @@ func TestRestartFromThePreviousRelease(t *testing.T) { restartFromRelease(t, pre
 // Release 487fc8fb hands over format 1, 99a53bb9 an earlier form of format 2, and the later ones the current one.
 func TestRestartFromOlderReleases(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"487fc8fb", "99a53bb9", "9a6f338b", "b27a3ccf", "81c69e18", "f5cff47f", "d7f26eac"} {
+	for _, commit := range []string{"487fc8fb", "99a53bb9", "9a6f338b", "b27a3ccf", "81c69e18", "f5cff47f", "d7f26eac", "3b1d0f29"} {
 		t.Run(commit, func(t *testing.T) { restartFromRelease(t, olderRelease(t, commit)) })
 	}
 }

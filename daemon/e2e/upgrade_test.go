@@ -15,10 +15,11 @@ import (
 
 // Nodes are upgraded one by one in a running mesh under the policy quorum. Old and new nodes
 // interoperate, stored data survives, and the address has one holder.
-func TestUpgradeNodeByNode(t *testing.T) { upgradeNodeByNode(t, previousRelease(t), 13, "168h") }
+func TestUpgradeNodeByNode(t *testing.T) { upgradeNodeByNode(t, previousRelease(t), 14, "168h") }
 
 func TestUpgradeFromOlderReleases(t *testing.T) {
 	t.Parallel()
+	t.Run("3b1d0f29", func(t *testing.T) { upgradeNodeByNode(t, olderRelease(t, "3b1d0f29"), 13, "168h") })
 	t.Run("d7f26eac", func(t *testing.T) { upgradeNodeByNode(t, olderRelease(t, "d7f26eac"), 12, "168h") })
 	t.Run("f5cff47f", func(t *testing.T) { upgradeNodeByNode(t, olderRelease(t, "f5cff47f"), 11, "168h") })
 	t.Run("81c69e18", func(t *testing.T) { upgradeNodeByNode(t, olderRelease(t, "81c69e18"), 10, "168h") })
