@@ -362,10 +362,11 @@ func TestSavedVotersLetANodeClaimButNotVote(t *testing.T) {
 	}
 }
 
-func TestStopAwaitsVotersOnlyForANodeThatMayServe(t *testing.T) {
+// When both routers restart, the first one needs the second one's vote on its return.
+func TestLastRouterAwaitsOneThatMayRestart(t *testing.T) {
 	c := newCourt(t, 1, vip)
 	c.until("a holder", func() bool { return c.is(0, vrrp.Active)() || c.is(1, vrrp.Active)() }, 0, 1, 2)
-	first, second, witness := c.nodes[0], c.nodes[1], c.nodes[2]
+	first, second := c.nodes[0], c.nodes[1]
 	for _, s := range c.nodes {
 		s.Quorum.ping(c.now)
 	}
@@ -375,10 +376,7 @@ func TestStopAwaitsVotersOnlyForANodeThatMayServe(t *testing.T) {
 	c.until("the first stop to be known", second.Quorum.AwaitsVoters, 1, 2)
 
 	second.Inject(&vrrp.Stop{})
-	if second.Quorum.AwaitsVoters() {
-		t.Error("the last router waits although it has resigned")
-	}
-	if !witness.Quorum.hasClaimant(c.now) {
-		t.Error("the witness ignores a running router")
+	if !second.Quorum.AwaitsVoters() {
+		t.Error("the last router does not wait once it has resigned")
 	}
 }
