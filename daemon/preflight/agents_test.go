@@ -22,7 +22,8 @@ func TestAgentsOfCloudsAreFound(t *testing.T) {
 			"run/amazon-ec2-net-utils/lock":                   file(""),
 			"etc/systemd/system/refresh-policy-routes@.timer": {Mode: fs.ModeDevice | fs.ModeCharDevice},
 		}, ""},
-		"Google": {fstest.MapFS{"proc/77/cmdline": process("/usr/bin/google_guest_agent"), "etc/default/instance_configs.cfg": file(google)}, "google-guest-agent makes"},
+		"Google":             {fstest.MapFS{"proc/77/cmdline": process("/usr/bin/google_guest_agent"), "etc/default/instance_configs.cfg": file(google)}, "google-guest-agent makes"},
+		"Google, since 2025": {fstest.MapFS{"proc/77/cmdline": process("/usr/bin/google_guest_agent_manager")}, "google-guest-agent makes"},
 		"Google, off": {fstest.MapFS{
 			"proc/77/cmdline": process("/usr/bin/google_guest_agent"), "etc/default/instance_configs.cfg": file(strings.Replace(google, "ip_forwarding = true", "ip_forwarding = false", 1)),
 		}, ""},
