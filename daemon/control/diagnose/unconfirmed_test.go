@@ -17,3 +17,12 @@ func TestUnconfirmedCloudAddressIsNoOutage(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageNamesTheCloudAddressThatIsElsewhere(t *testing.T) {
+	s := withWitness()
+	s.inst("lb1").Cloud = &ipc.Cloud{Provider: "aws", Places: []ipc.CloudPlace{{Address: "10.0.0.100", At: "lb1", Here: true}, {Address: "10.0.0.101"}}}
+	s.inst("lb1").Verified = &ipc.Verified{Doubt: "aws has 10.0.0.101 at nobody"}
+	if headline, _ := printed(s.Input); !strings.Contains(headline, "(10.0.0.101) cannot be reached") {
+		t.Errorf("got %q", headline)
+	}
+}
