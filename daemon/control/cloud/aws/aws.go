@@ -41,6 +41,7 @@ type Provider struct {
 	mu    sync.Mutex
 	keys  keys
 	skew  time.Duration // AWS's clock minus this machine's
+	role  roleDoubt
 	seen  map[netip.Addr]provider.Target
 	moved map[netip.Addr]move
 	had   map[netip.Addr]bool      // what the metadata listed before the last move to another node

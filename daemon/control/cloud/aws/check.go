@@ -176,7 +176,15 @@ func (p *Provider) checkPermission(resource string, dryRun func() error) error {
 }
 
 // Reset implements provider.Resetter.
-func (p *Provider) Reset() { p.permitted.Clear() }
+func (p *Provider) Reset() {
+	p.permitted.Clear()
+	if known := p.slots.Load(); known != nil && *known == (slots{}) {
+		p.slots.Store(nil) // the role may be allowed to query them by now
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.role = roleDoubt{isDoubted: p.keys.id != ""}
+}
 
 // Granted implements provider.Granter. AssignPrivateIpAddresses has no dry run, so it requests the
 // interface's own primary address, which changes nothing.
@@ -184,7 +192,7 @@ func (p *Provider) Granted(ctx context.Context, denied *provider.Error) bool {
 	self, own := p.self.Load(), p.card.Load()
 	switch {
 	case denied.Call == "ReplaceRoute", denied.Call == "AssociateAddress":
-		p.Reset()
+		p.permitted.Clear()
 		return true // Check tests it again
 	case strings.HasPrefix(denied.Call, "Describe"):
 		return true // Ready and Check test these

@@ -101,6 +101,9 @@ func (m *metadata) refused(answer *outbound.Answer) error {
 	if answer.Status == http.StatusForbidden {
 		words += "; enable the metadata service of this instance"
 	}
+	if answer.IsOverloaded() {
+		return &provider.Error{Kind: provider.Unreached, Call: "instance metadata", Words: words}
+	}
 	return &provider.Error{Kind: provider.Refused, Call: "instance metadata", Words: words}
 }
 

@@ -62,6 +62,9 @@ func (p *Provider) Self(ctx context.Context) (provider.Target, error) {
 		e.Words += "; check that this is a Hetzner Cloud server"
 		return "", &e
 	}
+	if answer.IsOverloaded() {
+		return "", &provider.Error{Kind: provider.Unreached, Call: "server metadata", Words: "it responds with " + http.StatusText(answer.Status)}
+	}
 	text := strings.TrimSpace(string(answer.Body))
 	if _, err := strconv.ParseInt(text, 10, 64); answer.Status != http.StatusOK || err != nil {
 		return "", &provider.Error{Kind: provider.Misplaced, Call: "server metadata", Words: "it does not return a server ID but " + outbound.Words(text)}

@@ -66,6 +66,11 @@ type Answer struct {
 	Body   []byte
 }
 
+// IsOverloaded reports whether the server has failed or throttled the request, and so has not judged it.
+func (a *Answer) IsOverloaded() bool {
+	return a.Status >= http.StatusInternalServerError || a.Status == http.StatusTooManyRequests
+}
+
 // Do makes a request. ctx should have a deadline. An error is Unreached if nothing was sent or the
 // request has no side effects, and otherwise Uncertain.
 func (c *Client) Do(ctx context.Context, r Request) (*Answer, error) {

@@ -181,6 +181,12 @@ func (e *Error) Unable() bool {
 	return !e.Partly && e.Kind != Uncertain && !e.Transient()
 }
 
+// IsRefusal reports whether the call has failed for a lasting reason, and not because the provider is
+// unreachable, slow or overloaded.
+func (e *Error) IsRefusal() bool {
+	return !e.IsServerError && e.Kind != Unreached && e.Kind != Uncertain && !e.Transient()
+}
+
 // Transient reports whether the provider has rejected the call for now, and may accept it later.
 func (e *Error) Transient() bool { return e.Kind == Throttled || e.Kind == Busy }
 
