@@ -28,6 +28,9 @@ type CloudAddress struct {
 	// those of another instance. Conflicts describes such cases on that other instance.
 	Skipped   []netip.Addr
 	Conflicts []string
+	// Own is an address of the instance on which this node depends. If it is valid, the node is unfit
+	// and has the provider move nothing.
+	Own netip.Addr
 }
 
 // Secret returns the option that names the provider's credentials file, and that file. Both are
@@ -114,7 +117,8 @@ func (d *decoder) cloudProgram(s *stmt) *ScriptSpec {
 	return sp
 }
 
-// checkCloud drops a cloud_address that would take a node's own address away.
+// checkCloud validates cloud_address. An error that concerns only this node keeps it, or the node would
+// look like a spare although no address would follow it.
 func (d *decoder) checkCloud(i *Instance, say sayFunc) {
 	if i.Cloud == nil {
 		for _, keyword := range []string{"cloud_poll_interval", "cloud_read_timeout", "cloud_move_timeout"} {
@@ -128,12 +132,8 @@ func (d *decoder) checkCloud(i *Instance, say sayFunc) {
 		say("cloud_address", Error, OursOnly, message+", the provider is not called", hint)
 		i.Cloud = nil
 	}
-	own := []netip.Addr{i.UnicastSrcIP, i.McastSrcIP}
-	if d.opt.First != nil {
-		own = append(own, d.opt.First(i.Interface)...)
-	}
 	moves := i.CloudMoves()
-	at := slices.IndexFunc(moves, func(m CloudMove) bool { return m.Prefix.IsSingleIP() && slices.Contains(own, m.Prefix.Addr()) })
+	at := slices.IndexFunc(moves, func(m CloudMove) bool { return m.Prefix.IsSingleIP() && d.isOwn(i, m.Prefix.Addr()) })
 	switch {
 	case i.Priority == 255:
 		drop("conflicts with priority 255, because an address owner's addresses never move", "a priority below 255")
@@ -142,7 +142,9 @@ func (d *decoder) checkCloud(i *Instance, say sayFunc) {
 		drop("has no address to move", "virtual_ipaddress { ADDRESS ... }")
 		return
 	case at >= 0:
-		drop(moves[at].Prefix.Addr().String()+" is this node's own address; moving it would make the node unreachable", "give the interface a second private address, and move that")
+		i.Cloud.Own = moves[at].Prefix.Addr()
+		say("cloud_address", Error, OursOnly, i.Cloud.Own.String()+" is this node's own address; moving it would make the node unreachable, the provider is not called",
+			"give the interface a second private address, and move that")
 		return
 	}
 	if unusable, ok := errors.AsType[*cloudoptions.UnusableError](i.Cloud.validate()); ok {

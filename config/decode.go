@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 )
 
@@ -23,6 +24,8 @@ type decoder struct {
 
 	seeds     map[string]bool // the valid entries of join
 	seedCount int             // all its entries, also invalid and repeated ones
+
+	ownAddresses map[netip.Addr]bool // the cache of isOwn
 
 	// The objects that are open.
 	inst                *Instance

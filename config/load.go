@@ -32,7 +32,7 @@ type Options struct {
 	// LinkKind says of an existing interface whether it is a "private macvlan" or an "l2 ipvlan",
 	// which an instance may use again.
 	LinkKind func(name string) string
-	First    func(name string) []netip.Addr // an interface's first own address of each family
+	First    func(name string) []netip.Addr // an interface's first own address of each family; ignored if Own is set
 	MTU      func(name string) int          // 0 for a missing interface; if nil, 1500 for all
 	Env      func(string) string            // resolves ${_ENV NAME}; default: the process's environment
 	Scripts  fs.FS                          // the file system with the scripts, rooted at /
@@ -60,6 +60,11 @@ type Options struct {
 	// are checked on this machine's file system. For a witness, the checks, the files to write and
 	// all programs but notify_alarm are left out without a report, and no other path is examined.
 	PushedTo *Mesh
+	// Own lists the addresses that cloud_address must not move: those leased by DHCPv4, and each
+	// interface's only global address of a family.
+	Own func() []HostAddress
+	// Mesh is the node's mesh.conf, or nil. cloud_address must not move the addresses of its bind.
+	Mesh *Mesh
 }
 
 // host returns the host name, or "" if it is unknown.

@@ -35,6 +35,7 @@ func checkCommand() *cobra.Command {
 			opt.AllowExecutable = isExecutableCopy(args[0])
 			opt.Keepalived = takeover.InstalledKeepalived()
 			opt.OwnName = ownUnit() == "keepmesh"
+			opt.Mesh = meshOfThisHost()
 			model, mesh, problems := loadEither(cmd, args[0], opt)
 			if opt.AllowExecutable {
 				problems = append(problems, config.Problem{

@@ -26,7 +26,7 @@ func (s *Set) Machine() config.Options {
 		CPUs:       Value(s, "cpus", "", func() int { return host.CPUs }),
 		Interfaces: func() ([]string, error) { return Get(s, "interfaces", "", host.Interfaces) },
 		LinkKind:   bySubject(s, "link_kind", host.LinkKind),
-		First:      bySubject[[]netip.Addr](s, "first_addresses", host.First),
+		Own:        func() []config.HostAddress { return Value(s, "own_addresses", "", host.Own) },
 		MTU:        bySubject(s, "mtu", host.MTU),
 		Scripts:    recordedFS{s, host.Scripts, maxScriptHead},
 		Addresses: func(subnet netip.Prefix) []config.HostAddress {
@@ -43,7 +43,7 @@ func (s *Set) Machine() config.Options {
 func (r Record) ForgetInterfaces() {
 	maps.DeleteFunc(r, func(key string, _ Fact) bool {
 		kind, _, _ := strings.Cut(key, " ")
-		return slices.Contains([]string{"interfaces", "link_kind", "first_addresses", "mtu", "addresses"}, kind)
+		return slices.Contains([]string{"interfaces", "link_kind", "own_addresses", "mtu", "addresses"}, kind)
 	})
 }
 

@@ -32,7 +32,7 @@ type Version struct {
 	Loaded restart.Loaded
 	Facts  *facts.Set
 	// CheckSubnets compares the interfaces that subnets stand for with the host. It is nil if no instance
-	// has a subnet. Any goroutine may call it.
+	// has a subnet, or a cloud address that seems to be the node's own. Any goroutine may call it.
 	CheckSubnets func() SubnetCheck
 }
 

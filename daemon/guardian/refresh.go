@@ -81,7 +81,7 @@ func (g *Guardian) sendSubnetWarnings() {
 // refresh applies the active text to the current interfaces. Status keeps the outcome of the last reload,
 // which is about the files.
 func (g *Guardian) refresh() {
-	g.log.Info("the interfaces in the subnet of an instance have changed, applying the active configuration again")
+	g.log.Info("the interfaces or addresses that an instance depends on have changed, applying the active configuration again")
 	if g.follow(g.opt.Refresh) != nil {
 		g.subnets.watch(g.version.CheckSubnets, refreshRetry)
 	}

@@ -21,6 +21,8 @@ type Cloud struct {
 	IsTranslated bool
 	Conflicts    []string // with other instances, for preflight
 	Priority     int
+	// Own is an address of the instance on which this node depends, if any. The node then moves nothing.
+	Own netip.Addr
 	// NoPreempt and PreemptDelay are as configured. VRRP itself does not preempt here. Instead the
 	// holder hands the addresses over to a better node.
 	NoPreempt    bool

@@ -28,3 +28,14 @@ func TestWhichAddressesAreCloudAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnAddressIsNotSilenced(t *testing.T) {
+	for source, isOwn := range map[string]bool{"10.0.1.11": false, "10.0.1.100": true} {
+		text := "vrrp_instance VI_1 {\ninterface eth0\nvirtual_router_id 51\nmcast_src_ip " + source + "\ncloud_address aws\nvirtual_ipaddress {\n10.0.1.100\n}\n}\n"
+		c, _ := config.Load(&config.Bundle{Name: "f", Files: []config.BundleFile{{Path: "f", Text: text}}}, config.Options{})
+		tr := &translator{c: c, mesh: &config.Mesh{}}
+		if got := tr.clouds()[0].Own.IsValid(); got != isOwn || tr.delivered(c.Instances[0]) == isOwn {
+			t.Errorf("source %s: own is %t, and delivered %t", source, got, tr.delivered(c.Instances[0]))
+		}
+	}
+}

@@ -180,7 +180,7 @@ func (t *translator) clouds() (out []settings.Cloud) {
 		x := settings.Cloud{
 			Instance: i.Name, Group: i.SyncGroup, Provider: i.Cloud.Provider, Options: options, Program: command(i.Cloud.Program), Interface: i.Interface,
 			Priority: i.Priority, NoPreempt: i.NoPreempt, PreemptDelay: i.PreemptDelay, Quorum: t.policy(i) == config.PolicyQuorum,
-			Overlap: t.overlaps(i), Conflicts: i.Cloud.Conflicts, IsTranslated: slices.Contains(options, "eip"),
+			Overlap: t.overlaps(i), Conflicts: i.Cloud.Conflicts, Own: i.Cloud.Own, IsTranslated: slices.Contains(options, "eip"),
 			PollInterval: i.CloudPollInterval, ReadTimeout: i.CloudReadTimeout, MoveTimeout: i.CloudMoveTimeout,
 		}
 		if i.Pool != "" { // there the keywords only govern rebalancing
@@ -214,7 +214,8 @@ func (t *translator) overlaps(i *config.Instance) bool {
 // delivered reports whether a cloud decides which node receives the traffic for an instance's
 // addresses. See settings.Instance.
 func (t *translator) delivered(i *config.Instance) bool {
-	return i.Cloud != nil || i.Priority != int(vrrp.Owner) && slices.ContainsFunc(t.probes, func(p settings.ProbePort) bool { return slices.Contains(p.Of, t.places[i.Name]) })
+	isMoved := i.Cloud != nil && !i.Cloud.Own.IsValid() // the gate must not silence a node's own address
+	return isMoved || i.Priority != int(vrrp.Owner) && slices.ContainsFunc(t.probes, func(p settings.ProbePort) bool { return slices.Contains(p.Of, t.places[i.Name]) })
 }
 
 // probePorts finds the instances of each probe_listen. A port whose instances cannot all be found

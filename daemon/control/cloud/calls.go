@@ -117,6 +117,11 @@ func (s *Service) readBy(ctx context.Context, c call) call {
 }
 
 func (s *Service) write(ctx context.Context, u *unit, a *mover.Move) error {
+	for k := range u.parts {
+		if err := u.parts[k].ownAddressError(); err != nil {
+			return err
+		}
+	}
 	calls := s.calls(u, a.Addresses, a.To)
 	if slices.ContainsFunc(calls, func(c call) bool { return c.target == "" }) {
 		return &provider.Error{Kind: provider.Unreached, Words: "the provider's ID is unknown for " + cmp.Or(a.Member, "this node")}

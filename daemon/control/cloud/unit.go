@@ -33,6 +33,9 @@ type unit struct {
 	alarmed    string
 	moveErr    error // the error of the last move
 
+	created    time.Time
+	generation uint64 // Service.generation when it was created
+
 	done, failed uint64 // numbers of moves
 	// denied is why the last move to this node failed. A missing permission counts until it is shown
 	// to be granted. Other causes expire at deniedUntil, because only another attempt can show that
@@ -104,7 +107,17 @@ type part struct {
 }
 
 // unfit returns why the part's addresses could not move to this node, or nil.
-func (p *part) unfit() error { return p.backend.unfit[p.Instance.Instance] }
+func (p *part) unfit() error {
+	return cmp.Or(p.ownAddressError(), p.backend.unfit[p.Instance.Instance])
+}
+
+// ownAddressError returns an error if a move would take this node's own address away.
+func (p *part) ownAddressError() error {
+	if !p.Own.IsValid() {
+		return nil
+	}
+	return &provider.Error{Kind: provider.Refused, Words: p.Own.String() + " is this node's own address, which must not move; choose another floating address"}
+}
 
 // member is another node with the same instances. It is kept while it is unreachable.
 type member struct {
@@ -136,7 +149,7 @@ const (
 )
 
 func newUnit(all []Instance, backendOf func(*Instance) *backend) *unit {
-	u := &unit{name: cmp.Or(all[0].Group, all[0].Instance), members: map[string]*member{}, cut: func() {}}
+	u := &unit{name: cmp.Or(all[0].Group, all[0].Instance), members: map[string]*member{}, cut: func() {}, created: time.Now()}
 	cfg := mover.Config{Pace: pollInterval, Steady: steady, Switch: switches}
 	for n := range all {
 		u.parts = append(u.parts, part{all[n], backendOf(&all[n])})

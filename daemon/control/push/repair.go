@@ -38,6 +38,7 @@ func (c *Pusher) fixedErrors() []string {
 	machine.Others = t.Others()
 	machine.Chosen = t.Interfaces
 	machine.PushedTo = t.Mesh
+	machine.Mesh = t.Mesh
 	_, problems := config.Load(text, machine)
 	return slices.DeleteFunc(slices.Clone(t.NewErrors), func(key string) bool {
 		return slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Key() == key })

@@ -102,6 +102,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	t := c.set.Text()
 	machine.NodeID, machine.Others, machine.PushedTo = t.Reads(b), t.Others(), t.Mesh
 	machine.Chosen = t.Interfaces
+	machine.Mesh = t.Mesh
 	machine.CanRun = config.CanRun
 	if q.Own {
 		machine.PushedTo = nil
@@ -186,6 +187,7 @@ func (c *Pusher) running() (*config.Config, []config.Problem) {
 	machine := config.Machine()
 	machine.CanRun = config.CanRun
 	t := c.set.Text()
+	machine.Mesh = t.Mesh
 	if t.Mesh != nil && t.Mesh.Role == config.Witness {
 		machine = config.Options{} // a witness examines no path that a push names
 	}

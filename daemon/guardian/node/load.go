@@ -125,6 +125,11 @@ func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
 	machine.Names, machine.OwnName = in.names.Names(), l.opt.OwnName
 	machine.NodeID, machine.Others, machine.PushedTo = in.readAs, in.node.others, in.text.Mark.PushedTo(in.mesh)
 	machine.Chosen, machine.Addresses = in.chosen, l.ownAddresses(in)
+	machine.Mesh = in.mesh
+	machine.Own = func() []config.HostAddress {
+		recorded, _ := recordIn(l.opt.RunDir).read() // empty if there is no record
+		return slices.DeleteFunc(slices.Clone(in.facts.Machine().Own()), recorded.hasAdded)
+	}
 	c, problems := config.Load(in.text.Source, machine)
 	forWitness := c != nil && isWitness(in.mesh) && in.text.Mark.Version != 0
 	if forWitness {
