@@ -35,6 +35,7 @@ type backend struct {
 	provider provider.Provider // nil while a prerequisite, such as the interface, is missing
 	self     provider.Target   // this node's ID at the provider; empty until it is known
 	tried    bool
+	checked  uint64           // Service.generation at the start of the last finished check
 	err      error            // why the provider is unreachable
 	since    time.Time        // when err began
 	unfit    map[string]error // by instance, why its addresses could not move to this node

@@ -80,6 +80,8 @@ type Service struct {
 	surveyed map[string]bool // the members that have just been queried for locations
 	hasMet   bool            // this process has met another node, or has been a cluster by itself
 	ping     pairPing
+	// generation counts the calls of Apply.
+	generation uint64
 
 	wake bell.Bell
 	life context.Context
@@ -143,6 +145,7 @@ func (s *Service) Apply(node string, all []Instance) {
 		previous = nil
 	}
 	s.node = node
+	s.generation++
 	var backends []*backend
 	backendOf := func(i *Instance) *backend {
 		for _, w := range backends {
@@ -167,6 +170,7 @@ func (s *Service) Apply(node string, all []Instance) {
 			previous = slices.Delete(slices.Clone(previous), at, at+1)
 		} else { // the previous unit may have been moving the addresses away
 			u.seen = slices.ContainsFunc(previous, func(o *unit) bool { return o.holds && o.name == u.name })
+			u.generation = s.generation
 			u.inherit(previous)
 			added = append(added, u)
 		}

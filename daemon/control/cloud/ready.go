@@ -48,6 +48,9 @@ func (w *backend) timing() (t provider.Timing) {
 // credentials fresh.
 func (s *Service) prepare(ctx context.Context, w *backend) {
 	for failures := 0; ; {
+		s.mu.Lock()
+		generation := s.generation
+		s.mu.Unlock()
 		p, err := s.ready(ctx, w)
 		if err == nil {
 			s.check(ctx, w, p)
@@ -73,6 +76,7 @@ func (s *Service) prepare(ctx context.Context, w *backend) {
 		}
 		news := !w.tried || (w.err == nil) != (err == nil)
 		w.err, w.tried = err, true
+		w.checked = generation
 		s.mu.Unlock()
 		if failures == 2 {
 			s.log.Warn("this node cannot reach the provider that moves its addresses", "provider", w.kind, "interface", w.dev, "err", e)

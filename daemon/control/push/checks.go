@@ -75,14 +75,19 @@ func eachRenamedCheck(routers []effects.Router, f func(node, from, to string)) {
 		if r.Now == nil || r.Next == nil {
 			continue
 		}
-		now, next := namedChecks(r.Now), namedChecks(r.Next)
-		removed, added := without(now, next), without(next, now)
-		for _, from := range removed {
-			for _, to := range added {
-				isOnlyReplacement := len(removed) == 1 && len(added) == 1
-				if isOnlyReplacement || reflect.DeepEqual(now[from], next[to]) {
-					f(r.Name, from, to)
-				}
+		rename := func(from, to string) { f(r.Name, from, to) }
+		eachRenamed(namedChecks(r.Now), namedChecks(r.Next), rename)
+		eachRenamed(providerChecks(r.Now), providerChecks(r.Next), rename)
+	}
+}
+
+func eachRenamed(now, next map[string]any, f func(from, to string)) {
+	removed, added := without(now, next), without(next, now)
+	for _, from := range removed {
+		for _, to := range added {
+			isOnlyReplacement := len(removed) == 1 && len(added) == 1
+			if isOnlyReplacement || reflect.DeepEqual(now[from], next[to]) {
+				f(from, to)
 			}
 		}
 	}

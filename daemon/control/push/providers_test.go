@@ -1,0 +1,61 @@
+package push
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/rollout"
+)
+
+type fixedVerdict struct {
+	host.Mover
+	isPending bool
+	refusal   error
+}
+
+func (v fixedVerdict) Verdict(string) (bool, error) { return v.isPending, v.refusal }
+
+func TestAProvidersRefusalIsAFailingCheck(t *testing.T) {
+	seen := func(v fixedVerdict, at time.Duration) []rollout.Seen {
+		r := client.ConfigReport{Node: "lb1", OnTrial: at > 0}
+		r.Instances = []client.ConfigInstance{{Name: "VI_1", VIPs: []string{"10.0.1.100/32"}, State: "MASTER", Causes: map[string]string{}}}
+		addProviderChecks(&r, v)
+		return []rollout.Seen{seenOf(&r, at)}
+	}
+	refused := fixedVerdict{refusal: errors.New("no free address slot")}
+	for name, c := range map[string]struct {
+		before, after        fixedVerdict
+		isNow, isBad, awaits bool
+	}{
+		"a new refusal": {after: refused, isBad: true},
+		"with --now":    {after: refused, isNow: true},
+		"a known one":   {before: refused, after: refused},
+		"no result yet": {after: fixedVerdict{isPending: true}, awaits: true},
+	} {
+		judge := rollout.Judge{Baseline: rollout.Before(seen(c.before, 0), rollout.Answered{}), OnlyOutages: c.isNow}
+		judge.Look(time.Second, seen(c.after, time.Second), rollout.Answered{})
+		bad, isBad := judge.Look(time.Minute, seen(c.after, time.Minute), rollout.Answered{})
+		isExplained := strings.Contains(bad.Why, "no free address slot") && strings.Contains(bad.Why, "--now")
+		if isBad != c.isBad || isExplained != c.isBad || judge.Awaits != c.awaits {
+			t.Errorf("%s: got %q, and Awaits is %t", name, bad.Why, judge.Awaits)
+		}
+	}
+}
+
+func TestAKnownRefusalFollowsARenamedInstance(t *testing.T) {
+	named := func(name string) *config.Config {
+		return &config.Config{Instances: []*config.Instance{{Name: name, Cloud: &config.CloudAddress{Options: []string{"eip", "198.51.100.7"}}}}}
+	}
+	var got []string
+	eachRenamedCheck([]effects.Router{{Name: "lb1", Now: named("old"), Next: named("new")}}, func(_, from, to string) { got = append(got, from, to) })
+	if want := []string{providerCheck("old"), providerCheck("new")}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
