@@ -42,12 +42,19 @@ part_soak-labs() {
 
 # The environment with moto, an EC2 emulator.
 MOTO="${MOTO:-$PWD/.cache/moto}"
+# The environment with OpenTofu and its provider for AWS.
+TOFU="${TOFU:-$PWD/.cache/tofu}"
 
-compile_soak-clouds() { [ -x "$MOTO/bin/python" ] || micromamba create -qy -p "$MOTO" -c conda-forge --override-channels moto; }
+compile_soak-clouds() {
+	[ -x "$MOTO/bin/python" ] || micromamba create -qy -p "$MOTO" -c conda-forge --override-channels moto || return
+	[ -x "$TOFU/bin/tofu" ] || micromamba create -qy -p "$TOFU" -c conda-forge --override-channels opentofu terraform-provider-aws || return
+	.ci/need terraform && make package
+}
 
 part_soak-clouds() {
 	soak_tests "$SOAK" "$e2e" TestCloudFaults
 	KEEPMESH_MOTO="$MOTO/bin/python" soak_tests "" "$e2e" TestAWSAcrossZones
+	KEEPMESH_MOTO="$MOTO/bin/python" KEEPMESH_TOFU="$TOFU" KEEPMESH_PACKAGE="$(ls "$PWD"/dist/*.deb)" soak_tests "" ./deploy/recipes TestTerraformModule
 }
 
 compile_soak-guests() { $GO build -o bin/vmexec ./lab/vm/vmexec; }

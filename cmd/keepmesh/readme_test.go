@@ -244,9 +244,9 @@ func TestEveryConfigurationInTheDocumentsParses(t *testing.T) {
 				if !json.Valid([]byte(b.text)) {
 					t.Errorf("%s:%d: invalid JSON", d.name, b.line)
 				}
-			case "sh", "console", "dockerfile", "text", "mermaid", "yaml": // promtool checks the YAML, in package deploy
+			case "sh", "console", "dockerfile", "hcl", "text", "mermaid", "yaml": // promtool checks the YAML, in package deploy
 			default:
-				t.Errorf("%s:%d: a block of kind %q is not known; use conf, mesh, json, sh, console, dockerfile, text, mermaid or yaml", d.name, b.line, b.kind)
+				t.Errorf("%s:%d: a block of kind %q is not known; use conf, mesh, json, sh, console, dockerfile, hcl, text, mermaid or yaml", d.name, b.line, b.kind)
 			}
 		}
 	}

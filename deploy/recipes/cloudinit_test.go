@@ -119,11 +119,11 @@ func (g *scalingGroup) awaitService() {
 }
 
 // terminate shuts a machine down in order.
-func (g *scalingGroup) terminate(name string) {
-	g.t.Helper()
-	_, _ = g.try(name, "systemctl start --no-block exit.target") // the shutdown may end the command
-	g.must(g.hosts[name].systemd.Wait())
-	g.must(g.hosts[name].network.Kill())
+func (s *site) terminate(name string) {
+	s.t.Helper()
+	_, _ = s.try(name, "systemctl start --no-block exit.target") // the shutdown may end the command
+	s.must(s.hosts[name].systemd.Wait())
+	s.must(s.hosts[name].network.Kill())
 }
 
 // Both machines of a pair are replaced, with a push and a new key in between.
