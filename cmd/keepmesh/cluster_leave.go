@@ -32,7 +32,7 @@ func leaveCommand() *cobra.Command {
 			"\nThe last member keeps serving as a plain VRRP router, with the active version as its\n" +
 			"keepalived.conf. In a container and for a named witness, the command only prints the steps\n" +
 			"and exits with 1.\n" +
-			"\n" + voterWaitHelp +
+			"\n" + turnHelp + voterWaitHelp +
 			"\nIt shows its plan and asks first. If a step fails, run it again. Also run it again if the\n" +
 			"cluster's addresses have been written back into keepalived.conf.",
 		Example: "  keepmesh cluster leave",
@@ -59,6 +59,7 @@ type departure struct {
 	host    *leave.Host
 	service leavingService
 	status  *status.Status // nil unless a daemon runs with a mesh
+	turn    turn           // zero unless a daemon runs with a mesh
 }
 
 func (d *departure) run() error {
@@ -69,20 +70,42 @@ func (d *departure) run() error {
 	if err != nil {
 		return err
 	}
-	facts, err := d.host.Facts(d.nodeName(), d.status)
+	var act func() error
+	propose := func() (p proposal, err error) {
+		p, act, err = d.decide()
+		return p, err
+	}
+	if d.given.Daemon.Cluster == "" {
+		err = agree(propose)
+	} else {
+		d.turn, err = agreeInTurn(d.cmd, client.TurnRequest{Command: client.TurnOfLeave, Force: d.force}, d.yes || d.force, propose)
+	}
 	if err != nil {
 		return err
+	}
+	defer d.turn.release()
+	return act()
+}
+
+// decide returns what the host would do in the present state of its cluster, and the function that does it.
+func (d *departure) decide() (p proposal, act func() error, err error) {
+	if err := d.readStatus(); err != nil {
+		return p, nil, err
+	}
+	facts, err := d.host.Facts(d.nodeName(), d.status)
+	if err != nil {
+		return p, nil, err
 	}
 	plan, err := leave.Decide(&facts, d.force)
 	switch {
 	case err != nil:
-		return err
+		return p, nil, err
 	case plan.Action == leave.Finish:
-		return d.finish(plan.Warnings)
+		return p, func() error { return d.finish(plan.Warnings) }, nil
 	case plan.Action == leave.ContinueAlone:
-		return d.continueAlone(&facts.Export)
+		return d.proposeAlone(&facts.Export), func() error { return d.continueAlone(&facts.Export) }, nil
 	}
-	return d.retire(&facts, plan)
+	return d.propose(d.retirementSteps(&facts, &plan), plan.Warnings), func() error { return d.retire(&facts, plan) }, nil
 }
 
 // reportDone prints the result for a daemon that is in no cluster. If the command is meant for the whole
@@ -116,19 +139,16 @@ func (d *departure) inspect() (err error) {
 	if d.host, err = leave.Find(*g); err != nil {
 		return err
 	}
-	if g.Daemon.Cluster != "" {
-		d.status, err = d.awaitMajority()
-		if err != nil {
+	if inContainer(g.Daemon.PID) || d.host.ReadOnlyDir() != "" {
+		if err := d.readStatus(); err != nil {
 			return err
 		}
-	}
-	if inContainer(g.Daemon.PID) || d.host.ReadOnlyDir() != "" {
 		return d.containerSteps()
 	}
 	if os.Geteuid() != 0 {
 		return errors.New("this user may not stop the daemon or move its files; run the command as root")
 	}
-	if d.status == nil && node.IsMeshInUse(d.host.MeshFile) && isStopped {
+	if isStopped && node.IsMeshInUse(d.host.MeshFile) {
 		return fmt.Errorf("another daemon uses %s; name its run directory with --run-dir", d.host.MeshFile)
 	}
 	d.service, err = findService(d.host, g.Daemon.PID)
@@ -138,11 +158,15 @@ func (d *departure) inspect() (err error) {
 // electionTime is how long the command waits for a majority, which a node lacks for a moment after a start.
 const electionTime = 5 * time.Second
 
-func (d *departure) awaitMajority() (*status.Status, error) {
+func (d *departure) readStatus() error {
+	if d.given.Daemon.Cluster == "" {
+		return nil
+	}
 	c := daemon(d.cmd)
 	awaitStatus(d.cmd.Context(), c, electionTime, func(s *status.Status) bool { return s.Quorum.Have || !d.host.IsMember() })
 	s, err := c.StatusForDecision(d.cmd.Context())
-	return &s, err
+	d.status = &s
+	return err
 }
 
 func (d *departure) nodeName() string {
@@ -152,23 +176,27 @@ func (d *departure) nodeName() string {
 	return termtext.Line(d.host.Mesh.NodeName)
 }
 
-// agree prints the plan, and asks whether to carry it out.
-func (d *departure) agree(steps, warnings []string) error {
-	fmt.Fprintf(d.out, "%s leaves the cluster %s:\n", d.nodeName(), termtext.Line(d.host.Mesh.ClusterName))
+// propose returns the proposal that prints a plan, and asks whether to carry it out.
+func (d *departure) propose(steps, warnings []string) proposal {
+	var plan strings.Builder
+	fmt.Fprintf(&plan, "%s leaves the cluster %s:\n", d.nodeName(), termtext.Line(d.host.Mesh.ClusterName))
 	for n, step := range steps {
-		fmt.Fprintf(d.out, "%d. %s.\n", n+1, termtext.Line(step))
+		fmt.Fprintf(&plan, "%d. %s.\n", n+1, termtext.Line(step))
 	}
 	for _, warning := range warnings {
-		fmt.Fprintln(d.out, "warning: "+termtext.Line(warning))
+		fmt.Fprintln(&plan, "warning: "+termtext.Line(warning))
 	}
-	fmt.Fprintln(d.out, "Nothing is deleted. If configuration management writes these files, take this host out of its inventory.")
-	if d.yes || d.force {
+	fmt.Fprintln(&plan, "Nothing is deleted. If configuration management writes these files, take this host out of its inventory.")
+	return proposal{plan.String(), func() error {
+		fmt.Fprint(d.out, plan.String())
+		if d.yes || d.force {
+			return nil
+		}
+		if ok, err := ask(d.cmd, "Leave the cluster?"); !ok {
+			return cmp.Or(err, errors.New("nothing was changed"))
+		}
 		return nil
-	}
-	if ok, err := ask(d.cmd, "Leave the cluster?"); !ok {
-		return cmp.Or(err, errors.New("nothing was changed"))
-	}
-	return nil
+	}}
 }
 
 // unfinished is the error of a step after the first change.
@@ -176,8 +204,8 @@ func unfinished(err error) error {
 	return fmt.Errorf("this host has not finished leaving (%w); fix that and run the same command again", err)
 }
 
-// continueAlone makes the last member a plain VRRP router. A running daemon keeps its addresses.
-func (d *departure) continueAlone(export *leave.Export) error {
+// proposeAlone describes continueAlone.
+func (d *departure) proposeAlone(export *leave.Export) proposal {
 	h := d.host
 	var steps, warnings []string
 	if export.Text != "" {
@@ -188,9 +216,12 @@ func (d *departure) continueAlone(export *leave.Export) error {
 	if len(export.Omitted) > 0 {
 		warnings = append(warnings, "these settings need a cluster and are left out: "+strings.Join(export.Omitted, ", "))
 	}
-	if err := d.agree(steps, warnings); err != nil {
-		return err
-	}
+	return d.propose(steps, warnings)
+}
+
+// continueAlone makes the last member a plain VRRP router. A running daemon keeps its addresses.
+func (d *departure) continueAlone(export *leave.Export) error {
+	h := d.host
 	if export.Text != "" {
 		if err := h.WriteOwnFile(d.out, export.Text); err != nil {
 			return unfinished(err)

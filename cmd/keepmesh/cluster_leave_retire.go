@@ -15,9 +15,6 @@ import (
 
 // retire takes a host out of a cluster that continues without it, or has nothing to serve.
 func (d *departure) retire(f *leave.Facts, p leave.Plan) error {
-	if err := d.agree(d.retirementSteps(f, &p), p.Warnings); err != nil {
-		return err
-	}
 	uuid := d.identity() // read before the state is set aside
 	if p.Removal == leave.ByItself {
 		err := d.removeSelf(uuid)
@@ -95,7 +92,7 @@ func removalStep(uuid, flags string) string {
 
 // removeSelf hands over this node's addresses, and removes it from the cluster.
 func (d *departure) removeSelf(uuid string) error {
-	r, err := removeNode(d.cmd, uuid, d.force)
+	r, err := removeNode(d.cmd, d.turn.daemon, uuid, d.force)
 	if err != nil {
 		return err
 	}

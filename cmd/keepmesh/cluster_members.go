@@ -25,15 +25,21 @@ func removeCommand() *cobra.Command {
 			"its addresses and enters maintenance. It loses its vote, and from then on takes an address only if\n" +
 			"no member does. The command waits up to 15 s until it has recorded that. On that host,\n" +
 			"`keepmesh cluster leave` takes it out for good, and `keepmesh cluster reset` makes it a new member.\n" +
-			"\n" + voterWaitHelp +
+			"\n" + turnHelp + voterWaitHelp +
 			"\nIf the node is down, keep it off or reset it, because it may still honor a lease that it granted.",
 		Example: "  keepmesh cluster remove lb3",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			warning, err := confirmRemoval(cmd, args[0], force || yes)
+			var warning string
+			t, err := agreeInTurn(cmd, client.TurnRequest{Command: client.TurnOfRemove, Force: force}, force || yes, func() (p proposal, err error) {
+				p, err = proposeRemoval(cmd, args[0], force || yes)
+				warning = p.summary
+				return p, err
+			})
 			if err != nil {
 				return err
 			}
-			r, err := removeNode(cmd, args[0], force)
+			defer t.release()
+			r, err := removeNode(cmd, t.daemon, args[0], force)
 			reply := struct {
 				client.Removed
 				Warning string `json:"warning,omitempty"`
@@ -61,11 +67,10 @@ func removeCommand() *cobra.Command {
 }
 
 const voterWaitHelp = "Under fencing_policy quorum, a running node first waits up to 30 s until the set of lease voters can\n" +
-	"drop it. After that time the command refuses, unless you give --force. Take out one node at a time.\n"
+	"drop it. After that time the command refuses, unless you give --force.\n"
 
 // removeNode removes a node, given by its name or UUID, and says on standard error if the daemon waits first.
-func removeNode(cmd *cobra.Command, node string, force bool) (client.Removed, error) {
-	c := daemon(cmd)
+func removeNode(cmd *cobra.Command, c *client.Client, node string, force bool) (client.Removed, error) {
 	s, _ := c.StatusForDecision(cmd.Context()) // the removal reports a daemon that does not reply
 	named := slices.DeleteFunc(slices.Clone(s.AllMembers()), func(m status.Member) bool { return m.Name != node && m.UUID != node })
 	// Of several nodes with one name, the daemon removes a dead one.
@@ -75,17 +80,17 @@ func removeNode(cmd *cobra.Command, node string, force bool) (client.Removed, er
 	return c.Remove(cmd.Context(), node, force)
 }
 
-// confirmRemoval warns, or asks, before a removal that ends a service or takes its spare.
-func confirmRemoval(cmd *cobra.Command, node string, isAccepted bool) (warning string, err error) {
+// proposeRemoval warns, or asks, before a removal that ends a service or takes its spare. The summary is the warning.
+func proposeRemoval(cmd *cobra.Command, node string, isAccepted bool) (proposal, error) {
 	s, err := daemon(cmd).StatusForDecision(cmd.Context())
 	if err != nil {
-		return "", err
+		return proposal{}, err
 	}
 	if at := slices.IndexFunc(s.Members, func(m status.Member) bool { return m.UUID == node }); at >= 0 {
 		node = s.Members[at].Name
 	}
-	warning = s.RemovalWarning(node)
-	return warning, guard(cmd, warning, "Remove "+node+" anyway?", isAccepted)
+	warning := s.RemovalWarning(node)
+	return proposal{warning, func() error { return guard(cmd, warning, "Remove "+node+" anyway?", isAccepted) }}, nil
 }
 
 // survivesAfter describes the failure tolerance that a removal leaves.
@@ -113,19 +118,26 @@ func resetCommand() *cobra.Command {
 		Long: "Use this on a node that was removed, has a damaged store, or has the state of another cluster.\n" +
 			"The node rejoins automatically and receives the cluster's state. Never delete files from\n" +
 			"data_dir instead: a node that forgets its vote but keeps its identity can vote twice.\n" +
+			"\n" + turnHelp +
+			"In a working cluster of three or more, a voter also waits up to 30 s until the others can do without\n" +
+			"its vote. After that time the command refuses, unless you give --force.\n" +
 			"\nUnder fencing_policy quorum the node gives up its addresses, so a holder asks first.",
 		Example: "  keepmesh cluster reset",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c := daemon(cmd)
-			if !force && !yes {
-				if err := confirmReset(cmd, c); err != nil {
-					return err
+			t, err := agreeInTurn(cmd, client.TurnRequest{Command: client.TurnOfReset, Force: force}, force || yes, func() (proposal, error) {
+				if force || yes {
+					return proposal{}, nil
 				}
-			}
-			if err := c.Reset(cmd.Context(), force); err != nil {
+				return proposeReset(cmd)
+			})
+			if err != nil {
 				return err
 			}
-			s, found := awaitStatus(cmd.Context(), c, findTime, accompanied)
+			defer t.release()
+			if err := t.daemon.Reset(cmd.Context(), force); err != nil {
+				return err
+			}
+			s, found := awaitStatus(cmd.Context(), daemon(cmd), findTime, accompanied)
 			if found {
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), "this node has a new identity and is joining the cluster")
 				return err
@@ -145,36 +157,35 @@ func resetCommand() *cobra.Command {
 	return cmd
 }
 
-// confirmReset asks before a reset ends the leases under which this node holds addresses.
-func confirmReset(cmd *cobra.Command, c *client.Client) error {
-	s, err := c.StatusForDecision(cmd.Context())
+// proposeReset asks before a reset ends the leases under which this node holds addresses.
+func proposeReset(cmd *cobra.Command) (proposal, error) {
+	s, err := daemon(cmd).StatusForDecision(cmd.Context())
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
 	var lost []string
-	holds := false
+	var effects strings.Builder
 	for n := range s.Instances {
 		i := &s.Instances[n]
 		if i.Owner != s.Node || i.Fencing.Policy != config.PolicyQuorum {
 			continue
 		}
-		holds = true
 		vips := i.Addresses()
 		if i.Failover != nil && i.Failover.Successor != "" {
-			fmt.Fprintf(cmd.OutOrStdout(), "%s fails over to %s\n", i.Name, i.Failover.Successor)
+			fmt.Fprintf(&effects, "%s fails over to %s\n", i.Name, i.Failover.Successor)
 			vips = i.LostAtFailover(&s)
 		}
 		for _, vip := range vips {
 			lost = append(lost, vip+" ("+i.Name+")")
 		}
 	}
-	if !holds {
-		return nil
-	}
 	if len(lost) > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s until %s has rejoined\n", lossWarning(lost), s.Node)
+		fmt.Fprintf(&effects, "%s until %s has rejoined\n", lossWarning(lost), s.Node)
 	}
-	return confirm(cmd, "Reset "+s.Node+"?", len(lost) > 0)
+	return proposal{effects.String(), func() error {
+		fmt.Fprint(cmd.OutOrStdout(), effects.String())
+		return confirm(cmd, "Reset "+s.Node+"?", len(lost) > 0)
+	}}, nil
 }
 
 func vouchCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 
 func TestRemoveReportsItsWaitAndTheStandby(t *testing.T) {
 	for _, isChanging := range []bool{false, true} {
-		dir := fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
+		dir := fakeDaemon(t, grantingTurns(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost {
 				_ = json.NewEncoder(w).Encode(client.Removed{Node: "lb2", Before: 1, Standby: "lb4", Recorded: true})
 				return
@@ -22,7 +22,7 @@ func TestRemoveReportsItsWaitAndTheStandby(t *testing.T) {
 				Voters:  []status.Voter{{Node: "lb2"}},
 				Members: []status.Member{{Name: "lb2", UUID: "2", Status: status.MemberAlive}},
 			})
-		})
+		}))
 		var stdout, stderr strings.Builder
 		cmd := removeCommand()
 		runDirFlag(cmd)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -21,4 +22,15 @@ func fakeDaemon(t *testing.T, handler http.HandlerFunc) (runDir string) {
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { server.Close() })
 	return runDir
+}
+
+// grantingTurns answers the reservations of a fake daemon at once.
+func grantingTurns(handler http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/turn" {
+			_ = json.NewEncoder(w).Encode(client.TurnLine{Token: "token"})
+			return
+		}
+		handler(w, r)
+	}
 }

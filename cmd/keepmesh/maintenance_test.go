@@ -8,7 +8,7 @@ import (
 )
 
 func TestMaintenanceSaysThatTheOutcomeIsUnknown(t *testing.T) {
-	dir := fakeDaemon(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	dir := fakeDaemon(t, grantingTurns(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	cmd := maintenanceCommand()
 	cmd.SetOut(io.Discard)
 	cmd.SetErr(io.Discard)

@@ -34,12 +34,12 @@ func degradedDaemon(t *testing.T) (runDir string, lastOrder *atomic.Value) {
 		}},
 		"/v1/cluster/events": events.Event{Node: "lb2", Member: "w", Text: "w is dead"},
 	}
-	runDir = fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
+	runDir = fakeDaemon(t, grantingTurns(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			lastOrder.Store(r.URL.String())
 		}
 		_ = json.NewEncoder(w).Encode(replies[r.URL.Path])
-	})
+	}))
 	return runDir, lastOrder
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/turn"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -17,9 +18,9 @@ import (
 type routes = []func(*http.ServeMux)
 
 // newAPI returns the API. It collects the routes of the services whenever a listener opens.
-func newAPI(p *process, isolation *isolationService) *api.Server {
+func newAPI(p *process, isolation *isolationService, turns *turn.Service) *api.Server {
 	return api.New(api.Options{
-		Node: apiNode{hostAdapter{p}, isolation}, Events: p.eventLog, Cache: p.statusCache, Log: p.log,
+		Node: apiNode{hostAdapter{p}, isolation}, Events: p.eventLog, Cache: p.statusCache, Log: p.log, InTurn: turns.Wrap,
 		Routes: func(mux *http.ServeMux) {
 			p.addRoutes(mux, func(s *host.Service) routes { return routes{s.Routes, s.NodeRoutes} })
 		},
@@ -30,6 +31,16 @@ func newAPI(p *process, isolation *isolationService) *api.Server {
 			p.addRoutes(mux, func(s *host.Service) routes { return routes{s.PeerRoutes, s.NodeRoutes} })
 		},
 	})
+}
+
+func newTurns(p *process) *turn.Service {
+	members := func() ([]mesh.Node, http.RoundTripper) {
+		if m := p.cluster.Member(); m != nil {
+			return m.Alive(), m.Transport()
+		}
+		return nil, nil
+	}
+	return turn.New(turn.Settings{Node: p.node, Members: members, IsRemoving: func() bool { return p.cluster.Member().IsRemoving() }})
 }
 
 // nodeRoutes returns a handler for the NodeRoutes of all services.

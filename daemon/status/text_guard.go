@@ -28,6 +28,15 @@ func (s *Status) StopWarning(node string) string {
 	return ""
 }
 
+// MaintenanceWarning is StopWarning with the remedy, for the start of a maintenance.
+func (s *Status) MaintenanceWarning(node string) string {
+	warning := s.StopWarning(node)
+	if warning == "" {
+		return ""
+	}
+	return warning + ". With --wait DURATION, `maintenance on` waits until the node may be rebooted"
+}
+
 // hasVotesWithout reports whether the voters that run, apart from some nodes, are a majority.
 func (s *Status) hasVotesWithout(nodes []string) bool {
 	running := 0

@@ -1,7 +1,7 @@
 // Package api serves the HTTP API and the status page, and decides who may use them.
 //
 //	api.sock     ──▶ file permissions; only root writes ─┐
-//	http_listen  ──▶ Host header, tokens, certificates ──┴─▶ parameters ──▶ If-Match ──▶ audit ──▶ route
+//	http_listen  ──▶ Host header, tokens, certificates ──┴─▶ parameters ──▶ turn ──▶ If-Match ──▶ audit ──▶ route
 //	the mesh port, authenticated by the link ──▶ routes for other members
 //
 // The package implements the routes for status, events, health checks and the key-value store.
@@ -60,6 +60,8 @@ type Options struct {
 	OpenRoutes func(*http.ServeMux)
 	// PeerRoutes adds routes for other members.
 	PeerRoutes func(*http.ServeMux)
+	// InTurn delays the requests that must run one at a time. It may be nil.
+	InTurn func(http.Handler) http.Handler
 }
 
 // Server builds the handlers of the API. Its listeners are Socket and Listener.
@@ -73,13 +75,14 @@ type Server struct {
 	rejections [rejectionCount]atomic.Uint64
 
 	addRoutes, addOpenRoutes, addPeerRoutes func(*http.ServeMux)
+	inTurn                                  func(http.Handler) http.Handler
 }
 
 // New returns a Server that does not listen yet.
 func New(o Options) *Server {
 	return &Server{
 		node: o.Node, events: o.Events, cache: o.Cache, log: o.Log, quiet: throttle.New(rejectionLogInterval),
-		addRoutes: o.Routes, addOpenRoutes: o.OpenRoutes, addPeerRoutes: o.PeerRoutes,
+		addRoutes: o.Routes, addOpenRoutes: o.OpenRoutes, addPeerRoutes: o.PeerRoutes, inTurn: o.InTurn,
 	}
 }
 
@@ -107,10 +110,13 @@ func (s *Server) PeerHandler() http.Handler {
 	return mux
 }
 
-// withMiddleware makes requests wait for a starting mesh, checks their preconditions, and audits
-// writes.
+// withMiddleware makes requests wait for a starting mesh and for their turn, checks their
+// preconditions, and audits writes.
 func (s *Server) withMiddleware(mux *http.ServeMux) http.Handler {
 	next := s.checkPreconditions(s.audit(mux))
+	if s.inTurn != nil {
+		next = s.inTurn(next)
+	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.node.WaitForMesh()
 		next.ServeHTTP(w, r)

@@ -67,6 +67,7 @@ var auditTexts = map[string]string{
 	"POST /v1/config/release":        "returned all nodes to their own files, or reattached this node if it was detached",
 	"POST /v1/failover":              "",
 	"POST /v1/maintenance":           "",
+	"POST /v1/turn":                  "",
 	"POST /v1/ifdown":                "",
 	"POST /v1/rebalance":             "started to rebalance the pools",
 	"POST /v1/drill":                 "",

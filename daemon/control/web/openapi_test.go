@@ -43,6 +43,7 @@ var bodies = map[string]struct{ asks, answers any }{
 	"POST /v1/rebalance":             {nil, client.Rebalanced{}},
 	"POST /v1/drill":                 {client.Drill{}, client.Drilled{}},
 	"POST /v1/maintenance":           {client.Maintenance{}, client.Maintained{}},
+	"POST /v1/turn":                  {client.TurnRequest{}, client.TurnLine{}},
 	"POST /v1/ifdown":                {client.Ifdown{}, struct{}{}},
 	"POST /v1/preflight":             {nil, preflight.Verdict{}},
 	"POST /v1/preflight/notify":      {nil, preflight.NotifyTest{}},
@@ -278,7 +279,7 @@ func describe(t *testing.T, s *schemas, op object, route string, asks, answers a
 		return
 	}
 	kind := "application/json"
-	if strings.HasSuffix(route, "/events") {
+	if strings.HasSuffix(route, "/events") || route == "POST /v1/turn" {
 		kind = "application/x-ndjson"
 	}
 	op["responses"].(object)["200"].(object)["content"] = object{kind: object{"schema": orNull(reflect.TypeOf(answers), s.of(t, reflect.TypeOf(answers)))}}

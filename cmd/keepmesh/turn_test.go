@@ -1,0 +1,152 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+// turnDaemon grants every turn, and records the requests.
+type turnDaemon struct {
+	runDir   string
+	reserved atomic.Int32 // open reservations
+
+	mu       sync.Mutex
+	requests []string        // paths; those that present a token end with "+"
+	statuses []status.Status // the next replies; the last one is repeated
+	isOlder  bool
+}
+
+func newTurnDaemon(t *testing.T, statuses ...status.Status) *turnDaemon {
+	d := &turnDaemon{statuses: statuses}
+	d.runDir = fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
+		reply := d.record(r)
+		if reply == nil {
+			http.NotFound(w, r)
+			return
+		}
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.URL.Path != "/v1/turn" {
+			_ = json.NewEncoder(w).Encode(reply)
+			return
+		}
+		d.reserved.Add(1)
+		defer d.reserved.Add(-1)
+		_ = json.NewEncoder(w).Encode(reply)
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	return d
+}
+
+func (d *turnDaemon) record(r *http.Request) (reply any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	name := strings.TrimPrefix(r.URL.Path, "/v1/")
+	if client.TurnToken(r.Header) == "token" {
+		name += "+"
+	}
+	d.requests = append(d.requests, name)
+	switch {
+	case name == "turn" && d.isOlder:
+		return nil
+	case name == "turn":
+		return client.TurnLine{Token: "token"}
+	case name == "status":
+		reply = d.statuses[0]
+		d.statuses = d.statuses[min(1, len(d.statuses)-1):]
+		return reply
+	}
+	return client.Maintained{Maintenance: &status.Maintenance{Node: "lb1"}}
+}
+
+func (d *turnDaemon) log() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return strings.Join(d.requests, " ")
+}
+
+// isReleased waits until the daemon has seen the end of all reservations.
+func (d *turnDaemon) isReleased() bool {
+	for end := time.Now().Add(time.Minute); d.reserved.Load() > 0 && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
+	return d.reserved.Load() == 0
+}
+
+func TestPromptGivesUpTheTurnAndIsRepeatedForANewPlan(t *testing.T) {
+	d := newTurnDaemon(t)
+	cmd := new(cobra.Command)
+	runDirFlag(cmd)
+	cmd.SetIn(strings.NewReader(""))
+	cmd.SetErr(io.Discard)
+	cmd.SetContext(t.Context())
+	if err := cmd.ParseFlags([]string{"--run-dir", d.runDir}); err != nil {
+		t.Fatal(err)
+	}
+	plans := []string{"retire", "continue alone", "continue alone"}
+	var asked []string
+	turn, err := agreeInTurn(cmd, client.TurnRequest{Command: client.TurnOfLeave}, false, func() (proposal, error) {
+		plan := plans[0]
+		plans = plans[1:]
+		if d.reserved.Load() == 0 {
+			return proposal{}, errors.New("a decision was made without the turn")
+		}
+		return proposal{plan, func() error {
+			asked = append(asked, plan)
+			if !d.isReleased() {
+				return errors.New("the turn was kept during a prompt")
+			}
+			return nil
+		}}, nil
+	})
+	defer turn.release()
+	if err != nil || !slices.Equal(asked, []string{"retire", "continue alone"}) || len(plans) > 0 || d.reserved.Load() != 1 {
+		t.Errorf("got %v after the prompts %q, with %d turns", err, asked, d.reserved.Load())
+	}
+}
+
+func TestMaintenanceWaitsUntilTheNodeMayBeRebooted(t *testing.T) {
+	ready := status.Status{Node: "lb1", Cluster: "edge", Members: []status.Member{{Name: "lb1", Status: status.MemberAlive}, {Name: "lb2", Status: status.MemberAlive}}}
+	blocked := ready
+	blocked.Maintenance = []status.Maintenance{{Node: "lb2"}}
+	for _, c := range []struct {
+		name, args      string
+		statuses        []status.Status
+		isOlder         bool
+		requests, error string
+	}{
+		{"no obstacle", "--wait 0s", []status.Status{ready}, false, "status turn status maintenance+", ""},
+		{"an obstacle that ends", "--wait 1h", []status.Status{blocked, ready}, false, "status status turn status maintenance+", ""},
+		{"another node is faster", "--wait 1h", []status.Status{ready, blocked, ready}, false, "status turn status status turn status maintenance+", ""},
+		{"a timeout", "--wait 0s --force", []status.Status{blocked}, false, "status", "nothing was changed.*lb2 is in maintenance"},
+		{"no cluster", "--wait 1h", []status.Status{{Node: "lb1"}}, false, "status", "needs a cluster"},
+		{"an unknown node", "lb9 --wait 1h", []status.Status{ready}, false, "status", "there is no node"},
+		{"a negative duration", "--wait -1s", nil, false, "", "use a number with a unit"},
+		{"an older daemon", "--wait 1h", []status.Status{ready}, true, "status turn", "keepmesh restart"},
+		{"an older daemon without the flag", "--yes", nil, true, "turn maintenance", ""},
+	} {
+		d := newTurnDaemon(t, c.statuses...)
+		d.mu.Lock()
+		d.isOlder = c.isOlder
+		d.mu.Unlock()
+		_, err := execute("maintenance on "+c.args+" --run-dir "+d.runDir, nil)
+		isExpected := (err == nil && c.error == "") || (err != nil && c.error != "" && regexp.MustCompile(c.error).MatchString(err.Error()))
+		if !isExpected || d.log() != c.requests || !d.isReleased() {
+			t.Errorf("%s: got %v after %q, want %q after %q", c.name, err, d.log(), c.error, c.requests)
+		}
+	}
+}
