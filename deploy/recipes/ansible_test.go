@@ -18,21 +18,32 @@ var recap = regexp.MustCompile(`(?m)^lb\d +: ok=\d+ +changed=(\d+) `)
 func (s *site) playbook(args ...string) (changed, output string, err error) {
 	s.t.Helper()
 	dir := s.t.TempDir()
-	ssh := "#!/bin/sh\nwhile [ $# -gt 2 ]; do shift; done\ncase $1 in\n"
-	for _, name := range s.nodes {
-		ssh += fmt.Sprintf("%s) exec %s \"$2\" ;;\n", name, strings.Join(s.shell(name), " "))
-	}
-	s.must(os.WriteFile(filepath.Join(dir, "ssh"), []byte(ssh+"esac\nexit 255\n"), 0o700))
-	args = append([]string{"-i", "inventory.ini", "-e", "keepmesh_package=" + os.Getenv(packageVariable), "site.yml"}, args...)
-	cmd := exec.CommandContext(s.t.Context(), "ansible-playbook", args...)
-	cmd.Dir = "../ansible"
-	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "ANSIBLE_HOME="+dir, "ANSIBLE_REMOTE_USER=root",
-		"ANSIBLE_SSH_EXECUTABLE="+filepath.Join(dir, "ssh"), "ANSIBLE_SSH_TRANSFER_METHOD=piped", "ANSIBLE_PIPELINING=true")
-	out, err := cmd.CombinedOutput()
+	s.writeSSH(dir)
+	out, err := s.ansible(dir, append([]string{"-e", "keepmesh_package=" + os.Getenv(packageVariable), "site.yml"}, args...)...).CombinedOutput()
 	for _, m := range recap.FindAllStringSubmatch(string(out), -1) {
 		changed += m[1] + " "
 	}
 	return strings.TrimSpace(changed), string(out), err
+}
+
+// writeSSH writes that program. It is valid until a host reboots.
+func (s *site) writeSSH(dir string) {
+	s.t.Helper()
+	ssh := "#!/bin/sh\nwhile [ $# -gt 2 ]; do shift; done\ncase $1 in\n"
+	for _, name := range s.nodes {
+		ssh += fmt.Sprintf("%s) exec %s \"$2\" ;;\n", name, strings.Join(s.shell(name), " "))
+	}
+	s.must(os.WriteFile(filepath.Join(dir, "ssh.new"), []byte(ssh+"esac\nexit 255\n"), 0o700))
+	s.must(os.Rename(filepath.Join(dir, "ssh.new"), filepath.Join(dir, "ssh")))
+}
+
+// ansible returns the command for a playbook. dir has the program of writeSSH.
+func (s *site) ansible(dir string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(s.t.Context(), "ansible-playbook", append([]string{"-i", "inventory.ini"}, args...)...)
+	cmd.Dir = "../ansible"
+	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "ANSIBLE_HOME="+dir, "ANSIBLE_REMOTE_USER=root",
+		"ANSIBLE_SSH_EXECUTABLE="+filepath.Join(dir, "ssh"), "ANSIBLE_SSH_TRANSFER_METHOD=piped", "ANSIBLE_PIPELINING=true")
+	return cmd
 }
 
 func TestAnsible(t *testing.T) {
