@@ -178,12 +178,23 @@ func (h *hostAddress) mayBecome(a *newAddress, routers []effects.Router) bool {
 	}
 	for _, i := range owner.Next.Instances {
 		if hasAddress(i.VIPs, h.Addr) || hasAddress(i.VIPsExcluded, h.Addr) {
+			if h.isValidatedAsFloating(owner, i) {
+				return true
+			}
 			// keepalived can only have left the address of a virtual router that keepmesh does not run yet.
 			isRunning := slices.ContainsFunc(h.member.Digest.Instances, func(x mesh.Instance) bool { return x.Family == int(i.Family) && x.VRID == i.VRID })
 			return i.Priority == ownerPriority || (h.MayBeLeftover && !isRunning && !h.member.Unheard)
 		}
 	}
 	return false
+}
+
+// isValidatedAsFloating reports whether the member has accepted the address for a cloud provider to move.
+// Its validation refuses an address on which it depends, and any other is configured statically, as the
+// providers' guides advise.
+func (h *hostAddress) isValidatedAsFloating(owner *effects.Router, i *config.Instance) bool {
+	isMoved := slices.ContainsFunc(i.CloudMoves(), func(m config.CloudMove) bool { return m.Prefix.IsSingleIP() && m.Prefix.Addr() == h.Addr })
+	return isMoved && owner.Keeps == effects.Reached && h.Addr != h.member.Addr.Addr()
 }
 
 func (h *hostAddress) refusal(a *newAddress) error {

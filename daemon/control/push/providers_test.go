@@ -2,6 +2,7 @@ package push
 
 import (
 	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -10,8 +11,10 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 type fixedVerdict struct {
@@ -57,5 +60,33 @@ func TestAKnownRefusalFollowsARenamedInstance(t *testing.T) {
 	eachRenamedCheck([]effects.Router{{Name: "lb1", Now: named("old"), Next: named("new")}}, func(_, from, to string) { got = append(got, from, to) })
 	if want := []string{providerCheck("old"), providerCheck("new")}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAStaticAddressMayBecomeACloudAddress(t *testing.T) {
+	const static, ofMesh = "203.0.113.8", "10.0.1.12"
+	member := &mesh.Node{Name: "lb2", Addr: netip.MustParseAddrPort(ofMesh + ":7946")}
+	for name, c := range map[string]struct {
+		address            string
+		onLAN, isOff, want bool
+	}{
+		"in a cloud":         {address: static, want: true},
+		"on a LAN":           {address: static, onLAN: true},
+		"not validated":      {address: static, isOff: true},
+		"the mesh's address": {address: ofMesh},
+	} {
+		addr := netip.MustParseAddr(c.address)
+		i := &config.Instance{VIPs: []config.Address{{Prefix: netip.PrefixFrom(addr, 32)}}, Cloud: &config.CloudAddress{}}
+		owner := effects.Router{Name: "lb2", Now: &config.Config{}, Next: &config.Config{Instances: []*config.Instance{i}}, Keeps: effects.Reached}
+		if c.onLAN {
+			i.Cloud = nil
+		}
+		if c.isOff {
+			owner.Keeps = effects.LeftOut
+		}
+		h := hostAddress{lan.OwnAddress{Addr: addr, Dev: "eth0"}, member}
+		if got := h.mayBecome(&newAddress{}, []effects.Router{owner}); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
 	}
 }
