@@ -160,20 +160,9 @@ func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 	if model == nil {
 		return nil, nil
 	}
-	if o.Config.LVS.Off {
-		// The sync daemon that follows an instance belongs to VRRP.
-		bare := *model
-		bare.VirtualServers = nil
-		if daemon := bare.Global.LVSSync; daemon != nil && daemon.Instance == "" {
-			bare.Global.LVSSync = nil
-		}
-		model = &bare
-	}
-	if o.Config.LVS.KeepsConnections {
-		model = translate.WithoutSyncDaemon(model)
-	}
+	setup := setupOf(model, o)
 	if s.Balancer() == nil {
-		if !translate.Balances(model) {
+		if !translate.Balances(setup.Model) {
 			return s.balanceNothing, nil
 		}
 		b, err := balance.New(balance.Options{
@@ -191,10 +180,7 @@ func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 		s.balancer.Store(b)
 	}
 	s.preparing.Store(o)
-	plan, err := s.Balancer().Prepare(balance.Setup{
-		Model: model, Facts: o.Facts, RouterID: o.Config.Mail.RouterID, NoMails: model.Global.NoCheckerEmails,
-		KeepsConnections: o.Config.LVS.KeepsConnections,
-	})
+	plan, err := s.Balancer().Prepare(setup)
 	if err != nil {
 		return nil, fmt.Errorf("load balancing: %w", err)
 	}
@@ -203,12 +189,44 @@ func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 	}
 	return func() {
 		s.Chooser.configure(model.Instances)
-		s.Commit(plan)
+		s.commit(plan)
 		inherited := &o.Inherited.State
 		if hasLostReaders := inherited.Balancer != nil && len(inherited.Notifier.FIFOs) == 0; hasLostReaders && len(o.Config.FIFOs) > 0 {
 			go func() { s.set.Notifier.InformNewReaders(s.Balancer().Servers()) }()
 		}
 	}, nil
+}
+
+// setupOf returns what the Balancer runs of a configuration.
+func setupOf(model *config.Config, o *host.Offer) balance.Setup {
+	set := &o.Config
+	if set.LVS.Off {
+		// The sync daemon that follows an instance belongs to VRRP.
+		bare := *model
+		bare.VirtualServers = nil
+		if daemon := bare.Global.LVSSync; daemon != nil && daemon.Instance == "" {
+			bare.Global.LVSSync = nil
+		}
+		model = &bare
+	}
+	if set.LVS.KeepsConnections {
+		model = translate.WithoutSyncDaemon(model)
+	}
+	return balance.Setup{
+		Model: model, Facts: o.Facts, RouterID: set.Mail.RouterID, NoMails: model.Global.NoCheckerEmails,
+		KeepsConnections: set.LVS.KeepsConnections,
+	}
+}
+
+// Rebalance activates a changed model of the active configuration, whose Config and Facts are in active.
+// It needs a Balancer, and only the loop may call it.
+func (s *Service) Rebalance(model *config.Config, active *host.Offer) error {
+	plan, err := s.Balancer().Prepare(setupOf(model, active))
+	if err != nil {
+		return err
+	}
+	s.commit(plan)
+	return nil
 }
 
 // balanceNothing applies a configuration that needs no Balancer.
@@ -229,8 +247,8 @@ func (s *Service) stop() {
 	}
 }
 
-// Commit activates a plan.
-func (s *Service) Commit(plan *balance.Plan) {
+// commit activates a plan.
+func (s *Service) commit(plan *balance.Plan) {
 	s.planSize.Store(int64(plan.Size()))
 	large := s.planSize.Load() >= largePlanSize
 	b := s.Balancer() // it may be new, so it is given the current states below

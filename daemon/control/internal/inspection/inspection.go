@@ -64,8 +64,8 @@ type Trackers interface {
 type LoadBalancing interface {
 	// Balancer returns nil without virtual servers.
 	Balancer() *balance.Balancer
-	// Commit activates a plan of the Balancer. Only the loop may call it.
-	Commit(*balance.Plan)
+	// Rebalance activates a changed model of the active configuration. Only the loop may call it.
+	Rebalance(model *config.Config, active *host.Offer) error
 }
 
 // Settings are the services' other dependencies.
