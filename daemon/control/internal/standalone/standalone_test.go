@@ -61,6 +61,8 @@ func startNode(t *testing.T, sees network, suspended *inforce.WaiverDetails) *no
 	return n
 }
 
+func (n *node) mesh() *config.Mesh { return n.active.Load().mesh }
+
 func (n *node) network() network {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,7 +79,7 @@ func (n *node) modeAfter(sees network, wait time.Duration) string {
 	switch {
 	case n.mesh().Standalone:
 		return "on"
-	case n.recorded() != nil:
+	case n.active.Load().recorded() != nil:
 		return "suspended"
 	}
 	return "off"
