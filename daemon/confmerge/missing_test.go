@@ -29,6 +29,8 @@ func TestMissingSettings(t *testing.T) {
 		"a list":                 {in("unicast_peer {\n@lb1 10.0.0.2\n@lb2 10.0.0.1\n}"), "[{vrrp_instance VI unicast_peer 2}]"},
 		"an entry was added":     {in("unicast_peer {\n@lb1 10.0.0.2\n@lb2 10.0.0.1\n@lb3 10.0.0.1\n}"), "[]"},
 		"a block":                {in("@lb1 track_script {\n@lb2 track_script {\n@lb1 a\n@lb2 b\n@lb1 }\n@lb2 }"), "[{vrrp_instance VI track_script 1}]"},
+		"a repeated block":       {"global_defs {\nrouter_id a\n}\n" + in("@lb1 priority 5\n@lb2 priority 4\n@lb3 priority 3") + "global_defs {\nsmtp_alert\n}\n", "[]"},
+		"in repeated blocks":     {"global_defs {\n@lb1 router_id a\n}\nglobal_defs {\n@lb2 router_id b\n@lb1 router_id c\n}\n", "[{global_defs router_id 0}]"},
 		"a definition":           {"@lb1 $P=50\n@lb2 $P=40\n" + in("priority $P"), "[{ $P 0}]"},
 	} {
 		if _, got := Missing(file("all", c.text).Bundle, "lb3", []string{"w"}); fmt.Sprint(got) != c.want {
