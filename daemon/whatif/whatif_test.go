@@ -119,3 +119,18 @@ func TestBurstOfUDPAdvertsLeavesOneHolder(t *testing.T) {
 		}
 	}
 }
+
+func TestWitnessNeedsNoLinesInAnInstance(t *testing.T) {
+	const text = "vrrp_instance VI {\n@lb1 interface eth0\n@lb2 interface eth0\nvirtual_router_id 51\nvirtual_ipaddress {\n10.0.0.100\n}\n}\n"
+	q := question(config.PolicyQuorum, 0, "lb1 dies")
+	for n := range q.Nodes {
+		q.Nodes[n].Text = config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}
+	}
+	if _, err := Ask(q); err == nil {
+		t.Error("a router without an interface is accepted")
+	}
+	q.Nodes[2].Witness = true
+	if steps, err := Ask(q); err != nil || !slices.Equal(steps[1].Instances[0].Holders, []string{"lb2"}) {
+		t.Errorf("got %+v and %v, want lb2 as the holder", steps, err)
+	}
+}
