@@ -41,6 +41,24 @@ type Condition struct {
 	IsExcused bool
 }
 
+// outageRank is the rank of a critical alarm about an address without a holder. Such an alarm joins the
+// incident of its cause, which may be critical already.
+const outageRank = 3
+
+// rank orders alarms by urgency. Below outageRank it is the code of the severity.
+func rank(severity status.Severity, reason string) int {
+	if severity == status.Critical && reason == string(reasoncode.NoHolder) {
+		return outageRank
+	}
+	return severity.Code()
+}
+
+func rankOf(a *status.Alarm) int { return rank(a.Severity, string(a.Reason)) }
+
+func (c *Condition) rank() int { return rank(c.Severity, c.Reason) }
+
+func (e *Entry) rank() int { return rank(e.Severity, e.Reason) }
+
 // Observation is one status of the cluster, reduced to what decides about messages.
 type Observation struct {
 	Conditions map[Key]*Condition
@@ -66,7 +84,7 @@ func Observe(s *status.Status, filter MailFilter) Observation {
 	o := Observation{Conditions: map[Key]*Condition{}, Silent: silentMembers(s), Critical: map[string]bool{}}
 	o.HasQuorum = s.Quorum.Have
 	o.MayBeUnserved = slices.ContainsFunc(s.Alarms, func(a status.Alarm) bool {
-		return a.Cause == status.CauseHolderUncertain || (a.Reason == reasoncode.NoHolder && a.Severity == status.Critical)
+		return a.Cause == status.CauseHolderUncertain || rankOf(&a) == outageRank
 	})
 	outages := map[Key]bool{}
 	for i := range s.Alarms {
@@ -94,7 +112,7 @@ func Observe(s *status.Status, filter MailFilter) Observation {
 // the verdict.
 func conditionOf(s *status.Status, alarms []*status.Alarm, filter *MailFilter) *Condition {
 	slices.SortStableFunc(alarms, func(a, b *status.Alarm) int {
-		return cmp.Or(b.Severity.Code()-a.Severity.Code(), cmp.Compare(b.Service, a.Service))
+		return cmp.Or(rankOf(b)-rankOf(a), cmp.Compare(b.Service, a.Service))
 	})
 	lead := alarms[0]
 	c := &Condition{
@@ -104,12 +122,12 @@ func conditionOf(s *status.Status, alarms []*status.Alarm, filter *MailFilter) *
 	if lead.Reason == reasoncode.InMaintenance && lead.Severity == status.Advice && lead.Service != "" {
 		c.Severity = status.Warning // it is overdue, and has cost the redundancy
 	}
-	seen := map[string]bool{"": true, lead.Instance: true}
+	seen := map[string]bool{"": true, affected(lead): true}
 	for _, a := range alarms {
 		c.Node = cmp.Or(c.Node, a.Node)
-		addsNothing := a == lead || a.Severity != lead.Severity || a.Incident != "" && (seen[a.Instance] || lead.Instance == "")
+		addsNothing := a == lead || rankOf(a) != rankOf(lead) || a.Incident != "" && (seen[affected(a)] || lead.Instance == "")
 		if !addsNothing {
-			seen[a.Instance] = true
+			seen[affected(a)] = true
 			c.Texts = append(c.Texts, a.String())
 			c.Muted &= filter.muted(a)
 		}
@@ -121,6 +139,17 @@ func conditionOf(s *status.Status, alarms []*status.Alarm, filter *MailFilter) *
 		c.Texts[0] = explained.String()
 	}
 	return c
+}
+
+// affected identifies what an alarm adds to its incident. That is its instance, with two exceptions.
+func affected(a *status.Alarm) string {
+	switch {
+	case rankOf(a) == outageRank: // a virtual router has one such alarm, and may share its name with another
+		return a.Text
+	case a.Cause == status.CauseCheckFailsOnHolder: // the first check may only state a preference
+		return a.Subject
+	}
+	return a.Instance
 }
 
 func silentMembers(s *status.Status) map[string]bool {
