@@ -195,6 +195,12 @@ type Instance struct {
 	Subnet netip.Prefix
 }
 
+// DropsTrafficImplicitly reports whether vrrp_strict drops the traffic to the addresses, without a
+// no_accept that says that this is intended.
+func (i *Instance) DropsTrafficImplicitly() bool {
+	return i.Strict && !i.Accept && !i.Has("no_accept") && i.Priority != 255
+}
+
 // Addresses iterates over all addresses that the instance holds, the advertised ones first.
 func (i *Instance) Addresses() iter.Seq2[int, *Address] {
 	return func(yield func(int, *Address) bool) {

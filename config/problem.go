@@ -89,6 +89,8 @@ const (
 	KindControlsKeepalived ProblemKind = "controls_keepalived"
 	// KindChecksVirtualAddress is a url that names a virtual address which depends on that check.
 	KindChecksVirtualAddress ProblemKind = "checks_virtual_address"
+	// KindDropsTraffic is a vrrp_strict or strict_mode that drops the traffic to virtual addresses.
+	KindDropsTraffic ProblemKind = "drops_traffic"
 	// KindScriptEscapes is a script line whose meaning depends on keepalived's version.
 	KindScriptEscapes ProblemKind = "script_escapes"
 	// KindExtension is the note that keepalived does not know a keyword.

@@ -8,7 +8,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
-	"github.com/keepmesh/keepmesh/vrrp"
 )
 
 // ineffectiveCheck returns the flaw that a problem describes, or nil.
@@ -25,12 +24,11 @@ func ineffectiveCheck(c *config.Config, p *config.Problem) *settings.Flaw {
 	return &settings.Flaw{Reason: reasoncode.CheckIneffective, Instances: check.Instances, Check: check.Name, Runs: !p.Degrades()}
 }
 
-// droppedTraffic returns the defects of the instances whose traffic vrrp_strict drops. An explicit
-// no_accept says that this is intended.
+// droppedTraffic returns the defects of the instances whose traffic vrrp_strict drops.
 func droppedTraffic(c *config.Config) (out []settings.Defect) {
 	byUse := map[bool][]string{}
 	for _, i := range c.Instances {
-		if i.Strict && !i.Accept && !i.Has("no_accept") && i.Priority != int(vrrp.Owner) && len(i.VIPs) > 0 {
+		if i.DropsTrafficImplicitly() && len(i.VIPs) > 0 {
 			mayBeGateway := len(c.VirtualServers) == 0 && !tracksService(c, i)
 			byUse[mayBeGateway] = append(byUse[mayBeGateway], i.Name)
 		}

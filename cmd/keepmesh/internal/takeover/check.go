@@ -51,7 +51,7 @@ func (t takeover) checkSwitch(h hostState) error {
 		info, err := os.Stat(t.root + file)
 		wasKeepalived = err == nil && info.Size() > 0 && !t.hasDropIn() && !t.exists(keepmeshBootLink)
 	}
-	differs := wasKeepalived && writeConfigProblems(t.out, t.inspect(file, nodeID, t.keepalivedRelease(h.service)))
+	differs := wasKeepalived && t.writeDifferences(h)
 	if differs || len(obstacles) > 0 {
 		return errors.New("nothing was done; fix the errors and warnings above, or accept them with --anyway")
 	}
@@ -71,6 +71,18 @@ func (t takeover) checkSwitch(h hostState) error {
 		fmt.Fprintf(t.out, "unlike keepalived: %s\n", p)
 	}
 	return nil
+}
+
+// writeDifferences lists the problems of the configuration, and reports whether any is a reason not to switch.
+func (t takeover) writeDifferences(h hostState) (blocks bool) {
+	problems := t.inspect(h.options.Node.ConfigFile, h.options.Node.NodeID, t.keepalivedRelease(h.service))
+	answered, silent := t.probeDropped(h)
+	if len(answered) > 0 { // that warning is wrong about this keepalived
+		problems = slices.DeleteFunc(problems, func(p config.Problem) bool { return p.Kind == config.KindDropsTraffic })
+	}
+	blocks = writeConfigProblems(t.out, problems)
+	writeProbeResults(t.out, answered, silent)
+	return blocks || len(answered) > 0
 }
 
 // checkNextStart fails if a restart of keepalived.service would change its configuration file.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,9 +26,18 @@ const (
 
 // observeDaemon reads the health of the process, which runs the given configuration.
 func observeDaemon(pid string, c *config.Config) (health, error) {
+	text, err := readDumps(pid, c)
+	if err != nil {
+		return nil, err
+	}
+	return parseDump(text), nil
+}
+
+// readDumps has the process write its dumps, and returns their text.
+func readDumps(pid string, c *config.Config) (string, error) {
 	number, err := strconv.Atoi(pid)
 	if err != nil || c == nil {
-		return nil, errors.New("the configuration cannot be read")
+		return "", errors.New("the configuration cannot be read")
 	}
 	// Versions before 2.3.3 lack the keywords that move the dumps.
 	parent, vrrp, checks := dumpPaths(pid, &c.Global)
@@ -42,7 +50,7 @@ func observeDaemon(pid string, c *config.Config) (health, error) {
 		wanted = append(wanted, []string{checks, usualChecks})
 	}
 	if len(wanted) == 0 {
-		return nil, nil
+		return "", nil
 	}
 	// Under SELinux, keepalived cannot replace a dump of keepmesh. The new ones have passwords.
 	removeDumps := func() {
@@ -53,17 +61,17 @@ func observeDaemon(pid string, c *config.Config) (health, error) {
 	removeDumps()
 	defer removeDumps()
 	if err := syscall.Kill(number, syscall.SIGUSR1); err != nil {
-		return nil, fmt.Errorf("the daemon cannot be signalled (%w)", err)
+		return "", fmt.Errorf("the daemon cannot be signalled (%w)", err)
 	}
-	found := health{}
+	var all strings.Builder
 	for _, names := range wanted {
 		text, err := awaitDump(names)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
-		maps.Copy(found, parseDump(text))
+		all.WriteString(text)
 	}
-	return found, nil
+	return all.String(), nil
 }
 
 // dumpPaths returns the paths of a process's dumps as this process sees them, as with PrivateTmp=.
@@ -110,16 +118,35 @@ func readOwnFile(name string) string {
 	return string(text)
 }
 
-// parseDump reads keepalived.data or keepalived_check.data. A block begins with a line that is indented
-// by one space, and its fields are indented further.
+// parseDump returns the health that the dumps describe.
 func parseDump(text string) health {
 	found := health{}
+	eachBlock(text, func(s healthSubject, fields map[string]string) {
+		if c := conditionOf(s.kind, fields); c != absent {
+			found[s] = max(found[s], c) // a real server may have several checks
+		}
+	})
+	return found
+}
+
+// mastersIn returns the names of the instances that a dump shows as MASTER.
+func mastersIn(text string) map[string]bool {
+	isMaster := map[string]bool{}
+	eachBlock(text, func(s healthSubject, fields map[string]string) {
+		if s.kind == kindInstance && fields["State"] == "MASTER" {
+			isMaster[s.name] = true
+		}
+	})
+	return isMaster
+}
+
+// eachBlock reads keepalived.data and keepalived_check.data. A block begins with a line that is indented
+// by one space, and its fields are indented further.
+func eachBlock(text string, visit func(s healthSubject, fields map[string]string)) {
 	var current healthSubject
 	fields := map[string]string{}
 	endBlock := func() {
-		if c := conditionOf(current.kind, fields); c != absent {
-			found[current] = max(found[current], c) // a real server may have several checks
-		}
+		visit(current, fields)
 		current = healthSubject{}
 		clear(fields)
 	}
@@ -143,7 +170,6 @@ func parseDump(text string) health {
 		}
 	}
 	endBlock()
-	return found
 }
 
 // conditionOf interprets the fields of a block.

@@ -68,6 +68,7 @@ func Run(ctx context.Context, r Request) error {
 		out: r.Out, anyway: r.Anyway, binary: binary,
 		command: runProgram, parseOptions: r.ParseOptions,
 		after: node.StartAfter, hasIP: hostHasIP, observe: observeDaemon, ifKilled: systemctlIfKilled,
+		dumps: readDumps, answers: answersTCP,
 		pushed: func() (pushedVersion, error) { return activeVersion(ctx, r.Daemon) },
 		inspect: func(file, nodeID string, keepalived config.Release) []config.Problem {
 			opt := r.Machine(nodeID)
@@ -102,6 +103,8 @@ type takeover struct {
 	after   func(pid string) error // makes keepmesh wait for a process to exit; "" cancels that
 	hasIP   func(netip.Addr) bool  // reports whether an interface of the host has the address
 	observe func(pid string, c *config.Config) (health, error)
+	dumps   func(pid string, c *config.Config) (string, error)
+	answers func(context.Context, netip.AddrPort) bool // sends a TCP probe
 
 	parseOptions func(args []string) (*Options, error)
 	divergences  func(file, nodeID string) []config.Problem // where the file behaves unlike under keepalived
