@@ -19,14 +19,24 @@ type daemonControl struct {
 	scriptscan.Finding
 }
 
-// checkDaemonControl warns of scripts that control keepalived by its name. Many tutorials move an
-// address that way, by stopping the daemon when the service is dead.
+// checkDaemonControl marks the checks that stop this daemon. Under its own name, it warns of scripts that
+// control keepalived. Many tutorials move an address by stopping the daemon when the service is dead.
 func (d *decoder) checkDaemonControl(uses []scriptUse) {
-	reported := map[daemonControl]bool{}
+	reported, cache := map[daemonControl]bool{}, scanCache{}
 	for n := range uses {
 		u := &uses[n]
-		controls := d.daemonControls(u.spec)
-		if u.tracked != nil && slices.ContainsFunc(controls, func(c daemonControl) bool { return c.Action == scriptscan.Stops }) {
+		if u.tracked == nil && !d.opt.OwnName {
+			continue
+		}
+		controls, stopsKeepmesh := d.daemonControls(u.spec, cache)
+		stopsKeepalived := slices.ContainsFunc(controls, func(c daemonControl) bool { return stops(c.Finding) })
+		if u.tracked != nil {
+			u.tracked.StopsDaemon = stopsKeepmesh || (stopsKeepalived && !d.opt.OwnName)
+		}
+		if !d.opt.OwnName {
+			continue
+		}
+		if u.tracked != nil && stopsKeepalived {
 			d.noteIneffective(u)
 		}
 		for _, c := range controls {
@@ -40,46 +50,86 @@ func (d *decoder) checkDaemonControl(uses []scriptUse) {
 	}
 }
 
-// daemonControls scans a command, and the scripts that it runs directly or indirectly.
-func (d *decoder) daemonControls(spec *ScriptSpec) (all []daemonControl) {
-	if len(spec.Args) == 0 {
-		return nil
+func stops(f scriptscan.Finding) bool { return f.Action == scriptscan.Stops }
+
+// scriptScan is what the text of one script does to the daemons.
+type scriptScan struct {
+	keepalived    []scriptscan.Finding
+	stopsKeepmesh bool
+	named         []string // the files that it may run
+}
+
+// scanCache has the scans by path, and nil for a file that is no script.
+type scanCache map[string]*scriptScan
+
+func scanText(text, dir string) *scriptScan {
+	found, paths := scriptscan.Scan(text, "keepalived")
+	own, _ := scriptscan.Scan(text, "keepmesh")
+	s := &scriptScan{stopsKeepmesh: slices.ContainsFunc(own, stops)}
+	if len(own) == 0 { // otherwise it was written for both daemons
+		s.keepalived = found
 	}
-	var queue []string
-	scan := func(file, text, dir string) {
-		found, paths := scriptscan.Scan(text, "keepalived")
-		if stopsKeepmesh, _ := scriptscan.Scan(text, "keepmesh"); len(stopsKeepmesh) > 0 {
-			found = nil // it was written for both daemons
+	for _, p := range paths {
+		// The last form is for $(dirname $0)/other.sh.
+		s.named = append(s.named, path.Join("/", p), path.Join(dir, p), path.Join(dir, path.Base(p)))
+	}
+	return s
+}
+
+// scanned scans the program of a command, and returns nil unless that is a script.
+func (x *scriptFile) scanned() *scriptScan {
+	if x.scan == nil && x.head != "" && path.Base(x.file) != "keepalived" {
+		x.scan = scanText(x.head, path.Dir(x.file))
+	}
+	return x.scan
+}
+
+// scanNamed scans a file that a script names, and returns nil unless that is a script too.
+func (d *decoder) scanNamed(file string, cache scanCache) *scriptScan {
+	s, isKnown := cache[file]
+	if !isKnown {
+		if text := d.textIfScript(file); text != "" {
+			s = scanText(text, path.Dir(file))
 		}
-		for _, f := range found {
+		cache[file] = s
+	}
+	return s
+}
+
+// daemonControls scans a command, and the scripts that it runs directly or indirectly.
+func (d *decoder) daemonControls(spec *ScriptSpec, cache scanCache) (all []daemonControl, stopsKeepmesh bool) {
+	if len(spec.Args) == 0 {
+		return nil, false
+	}
+	program := d.scriptFile(spec.Args[0])
+	var queue []string
+	scanned := 0
+	add := func(file string, s *scriptScan) {
+		if s == nil {
+			return
+		}
+		scanned++
+		stopsKeepmesh = stopsKeepmesh || s.stopsKeepmesh
+		for _, f := range s.keepalived {
 			all = append(all, daemonControl{file, f})
 		}
-		for _, p := range paths {
-			// The last form is for $(dirname $0)/other.sh.
-			for _, name := range []string{path.Join("/", p), path.Join(dir, p), path.Join(dir, path.Base(p))} {
-				if !slices.Contains(queue, name) && path.Base(name) != "keepalived" {
-					queue = append(queue, name)
-				}
+		for _, name := range s.named {
+			if name != program.file && !slices.Contains(queue, name) && path.Base(name) != "keepalived" {
+				queue = append(queue, name)
 			}
 		}
 	}
-	program := d.scriptFile(spec.Args[0]).file
-	if program != "" && path.Base(program) != "keepalived" {
-		queue = append(queue, program)
+	add("", scanText(spec.Line, path.Join("/", d.opt.Dir)))
+	add(program.file, program.scanned())
+	for n := 0; n < len(queue) && scanned <= maxScannedScripts; n++ {
+		add(queue[n], d.scanNamed(queue[n], cache))
 	}
-	scan("", spec.Line, path.Join("/", d.opt.Dir))
-	for n, scanned := 0, 0; n < len(queue) && scanned < maxScannedScripts; n++ {
-		if text := d.textIfScript(queue[n], queue[n] == program); text != "" {
-			scan(queue[n], text, path.Dir(queue[n]))
-			scanned++
-		}
-	}
-	return all
+	return all, stopsKeepmesh
 }
 
-// textIfScript returns the start of a file if it is a script. Unless it is known to be run, only its
-// #! line or its extension tells it from a log or a configuration.
-func (d *decoder) textIfScript(file string, isRun bool) string {
+// textIfScript returns the start of a file if it is a script. Only its #! line or its extension tells
+// it from a log or a configuration.
+func (d *decoder) textIfScript(file string) string {
 	if strings.HasPrefix(file, "/proc/") || strings.HasPrefix(file, "/sys/") {
 		return "" // reading may block or have an effect
 	}
@@ -89,7 +139,7 @@ func (d *decoder) textIfScript(file string, isRun bool) string {
 		}
 		return scriptHead(d.opt.Scripts, file), nil
 	})
-	if isRun || strings.HasPrefix(text, "#!") || slices.Contains([]string{".sh", ".bash", ".py", ".pl"}, path.Ext(file)) {
+	if strings.HasPrefix(text, "#!") || slices.Contains([]string{".sh", ".bash", ".py", ".pl"}, path.Ext(file)) {
 		return text
 	}
 	return ""

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -45,6 +46,28 @@ func TestScriptsThatControlKeepalivedAreFound(t *testing.T) {
 			if expected && (len(got) != 1 || !strings.Contains(got[0], want)) || !expected && len(got) > 0 {
 				t.Errorf("OwnName %t:\n%sgot %q, want %q", ownName, text, got, want)
 			}
+		}
+	}
+}
+
+func TestCheckThatStopsTheDaemonIsMarked(t *testing.T) {
+	const text = "vrrp_script chk {\n script /check\n weight 2\n}\n" +
+		"vrrp_instance VI {\n interface eth0\n virtual_router_id 1\n nopreempt\n track_script {\n chk\n }\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n"
+	for _, c := range []struct {
+		line           string
+		ownName, stops bool
+	}{
+		{"kill $(cat /run/keepalived.pid)", false, true},
+		{"kill $(cat /run/keepalived.pid)", true, false},
+		{"systemctl stop keepmesh", false, true},
+		{"systemctl stop keepmesh", true, true},
+		{"systemctl reload keepalived", false, false},
+	} {
+		files := fstest.MapFS{"check": {Mode: 0o755, Data: []byte("#!/bin/sh\npidof nginx || " + c.line + "\n")}}
+		cfg, problems := Load(Bundle{Name: "k.conf", Files: []BundleFile{{Path: "k.conf", Text: text}}}, Options{Scripts: files, OwnName: c.ownName})
+		isCalledUseless := slices.ContainsFunc(problems, func(p Problem) bool { return p.Keyword == "track_script" })
+		if cfg.Scripts[0].StopsDaemon != c.stops || isCalledUseless == c.stops {
+			t.Errorf("%+v: StopsDaemon is %t, and the problems are %v", c, cfg.Scripts[0].StopsDaemon, problems)
 		}
 	}
 }

@@ -48,9 +48,7 @@ func (d *decoder) checkScripts() {
 	if d.opt.Scripts == nil {
 		return
 	}
-	if d.opt.OwnName {
-		d.checkDaemonControl(uses)
-	}
+	d.checkDaemonControl(uses)
 	var violation *scriptUse
 	disabled, insecure := map[string]bool{}, false
 	for n := range uses {
@@ -147,9 +145,11 @@ func (d *decoder) looksAt(u *scriptUse) bool {
 type scriptFile struct {
 	file        string
 	err         error
-	bad, reason string  // the part of its path that other users than root can change, and how
-	interpreter string  // the program that would run it, if that is missing
-	bash        bashUse // bash syntax in it, if sh runs it
+	bad, reason string      // the part of its path that other users than root can change, and how
+	interpreter string      // the program that would run it, if that is missing
+	bash        bashUse     // bash syntax in it, if sh runs it
+	head        string      // its start; empty unless it is a script
+	scan        *scriptScan // of head; see scanned
 }
 
 func (d *decoder) scriptFile(command string) *scriptFile {
@@ -161,8 +161,8 @@ func (d *decoder) scriptFile(command string) *scriptFile {
 		x := &scriptFile{}
 		if x.file, x.err = findCommand(files, command); x.err == nil {
 			x.bad, x.reason = insecurePath(files, x.file)
-			head := scriptHead(files, x.file)
-			x.interpreter, x.bash = missingInterpreter(files, head), bashIn(head)
+			x.head = scriptHead(files, x.file)
+			x.interpreter, x.bash = missingInterpreter(files, x.head), bashIn(x.head)
 		}
 		return x, nil
 	})

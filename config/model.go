@@ -169,6 +169,8 @@ type Script struct {
 	InitFail   bool
 	// PrimaryOnly marks a check that is meant to pass on exactly one node.
 	PrimaryOnly bool
+	// StopsDaemon means that a line of the script seems to stop this daemon. It needs Options.Scripts.
+	StopsDaemon bool
 	// Check replaces Spec if it has a URL.
 	Check URLCheck
 

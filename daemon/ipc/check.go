@@ -19,6 +19,9 @@ type Check struct {
 	PrimaryOnly bool   `json:"PrimaryOnly,omitempty"` // meant to pass on exactly one node
 	Output      string `json:"Output,omitempty"`      // the last line of the last failed run, escaped; empty while it passes
 	AgeMS       int64  `json:"AgeMS,omitempty"`       // since it began to pass or to fail
+	// StopsDaemon means that the script seems to stop the daemon, which moves the addresses whatever its
+	// weight is. Nodes before capability 15 do not report it.
+	StopsDaemon bool `json:"StopsDaemon,omitempty"`
 	// Runs is the result of all runs since the script was added or changed, whatever rise and fall make of
 	// them: TrackerUp, TrackerDown, or TrackerUnknown before the first. It is empty if they differ.
 	Runs string `json:"Runs,omitempty"`

@@ -266,6 +266,7 @@ type Control struct {
 	Defects   []Defect // status shows them until a reload removes them
 	NewErrors NewErrors
 	ForOthers []string // the IDs of the @id lines, if none of them matches this node
+	OwnName   bool     // see config.Options
 	NodeID    string   // the ID that @id lines were matched against
 	// NodeName replaces NodeID as soon as a configuration mentions it. The two differ after a
 	// change of node_name.
@@ -343,6 +344,7 @@ type Script struct {
 	InitFail bool          `json:"InitFail"`
 
 	PrimaryOnly bool `json:"PrimaryOnly,omitempty"` // meant to pass on exactly one node
+	StopsDaemon bool `json:"StopsDaemon,omitempty"` // see config.Script
 
 	Check config.URLCheck `json:"Check,omitzero"` // replaces Command if it has a URL
 }

@@ -64,7 +64,7 @@ func Control(c *config.Config, mesh *config.Mesh, nodeID string) settings.Contro
 		if id := string(tracker("script", s.Name)); tracked[id] {
 			out.Scripts = append(out.Scripts, settings.Script{
 				ID: id, Name: s.Name, Command: *command(&s.Spec), Interval: s.Interval, Timeout: s.Timeout,
-				Rise: s.Rise, Fall: s.Fall, InitFail: s.InitFail, PrimaryOnly: s.PrimaryOnly, Check: s.Check,
+				Rise: s.Rise, Fall: s.Fall, InitFail: s.InitFail, PrimaryOnly: s.PrimaryOnly, StopsDaemon: s.StopsDaemon, Check: s.Check,
 			})
 		}
 	}

@@ -55,9 +55,9 @@ func (v *view) priorityRange() (failing, passing int) {
 
 // dependsOnWeights reports whether only the known weights of v's checks can move the address away from it.
 func (r *router) dependsOnWeights(v *view) bool {
-	// Beside a check without a weight, which moves the address, a weight may be a mere preference. A
-	// tracked file may hold any number, and a reversed check has no failure.
-	mayMove := slices.ContainsFunc(v.inst.Checks, func(c ipc.Check) bool { return c.Weight == 0 || c.Reverse || c.IsFile() })
+	// Beside a check that has no weight or stops the daemon, which moves the address, a weight may be a mere
+	// preference. A tracked file may hold any number, and a reversed check has no failure.
+	mayMove := slices.ContainsFunc(v.inst.Checks, func(c ipc.Check) bool { return c.Weight == 0 || c.StopsDaemon || c.Reverse || c.IsFile() })
 	isExempt := mayMove || v.inst.Pool != nil || v.inst.Priority == int(vrrp.Owner)
 	return v.current() && len(v.inst.Checks) > 0 && !isExempt && len(r.views) > 1 && !r.hasForeignPeers
 }

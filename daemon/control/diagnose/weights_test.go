@@ -39,3 +39,13 @@ func TestNoteForABackupOutOfTheWeightsReach(t *testing.T) {
 		}
 	}
 }
+
+func TestWeightOfACheckThatStopsTheDaemonDoesNotMatter(t *testing.T) {
+	for _, stops := range []bool{false, true} {
+		in := pair().weighs(2, "")
+		in.inst("lb1").Checks[0].StopsDaemon, in.inst("lb2").Checks[0].StopsDaemon = stops, stops
+		if s := Assemble(in.Input); (s.Code() == 0) != stops {
+			t.Errorf("with StopsDaemon %t, the alarms are %q", stops, s.Warnings)
+		}
+	}
+}

@@ -117,6 +117,7 @@ func (l *loader) buildControl(v *guardian.Version, in *input, c *config.Config) 
 		set.Hooks, set.Clouds = nil, nil // their instances do not run here
 	}
 	set.Host, set.NodeName, set.ForOthers = l.host, in.node.name, c.ForOthers
+	set.OwnName = l.opt.OwnName
 	set.InForce = in.text.Mark
 	set.Names = in.names.Record()
 	set.Interfaces = c.ChosenInterfaces()

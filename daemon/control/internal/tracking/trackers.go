@@ -123,6 +123,7 @@ func (t *Service) prepare(o *host.Offer) (apply func(), err error) {
 	for _, s := range o.Config.Scripts {
 		check := track.ScriptConfig{
 			ID: s.ID, Interval: s.Interval, Timeout: s.Timeout, Rise: s.Rise, Fall: s.Fall, InitFail: s.InitFail, PrimaryOnly: s.PrimaryOnly,
+			StopsDaemon: s.StopsDaemon,
 		}
 		if s.Check.URL != "" {
 			check.URL = endpointConfig(&s.Check)
@@ -270,6 +271,7 @@ func (t *Service) addScriptDetails(instances []ipc.InstanceStatus) {
 				c.Result = s.Result
 			}
 			c.PrimaryOnly, c.Output = s.PrimaryOnly, s.Output
+			c.StopsDaemon = s.StopsDaemon
 			c.GraceMS = t.Grace.graceLeft(c.Tracker).Milliseconds()
 			if !s.Since.IsZero() {
 				c.AgeMS = time.Since(s.Since).Milliseconds()
