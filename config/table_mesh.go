@@ -93,7 +93,7 @@ func meshKeywords() []Keyword {
 			Default: "`" + DefaultHTTPListen + "`",
 			Example: "http_listen 10.0.0.11:7980",
 		}},
-		{Section: "mesh", Name: "metrics_listen", Args: "ADDRESS:PORT", set: withValue(meshMetricsListen), Doc: &Doc{
+		{Section: "mesh", Name: "metrics_listen", Args: "ADDRESS:PORT", set: oneValue(meshMetricsListen), Doc: &Doc{
 			Meaning: "A second listener that serves only [metrics](../metrics.md#scraping) and the health checks for load balancers, " +
 				"so that the page and the API can stay on loopback. It uses the certificate of `http_tls`, if there is one.",
 			Values:  "an address of this host and a port from 1; 0.0.0.0 needs another port than `http_listen`",
