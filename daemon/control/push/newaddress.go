@@ -121,7 +121,8 @@ func countUnprobed(requests map[string]*usageRequest, replies []*usageReply, loc
 		for _, a := range q.Addresses {
 			address := a.Prefix.Addr()
 			isProbed := slices.ContainsFunc(replies, func(r *usageReply) bool { return r.hasProbed(address) })
-			if !isProbed && !local[address] && !a.NoProbe {
+			hasNoARP := slices.ContainsFunc(replies, func(r *usageReply) bool { return r != nil && slices.Contains(r.NoARP, address) })
+			if !isProbed && !local[address] && !a.NoProbe && !hasNoARP {
 				unprobed[address] = true
 			}
 		}

@@ -41,6 +41,9 @@ type usageReply struct {
 	Silent []netip.Addr `json:"silent,omitempty"`
 	// Replied are the addresses whose probe got a reply. Nodes before capability 14 list none.
 	Replied []netip.Addr `json:"replied,omitempty"`
+	// NoARP are the addresses whose interface has neither ARP nor neighbour discovery, such as lo. Nodes
+	// before capability 15 list none.
+	NoARP []netip.Addr `json:"no_arp,omitempty"`
 }
 
 // hasProbed reports whether the node has a result for an address. r is nil if the node did not reply.
@@ -156,9 +159,12 @@ func (d *duplicateDetector) usageProbes(addresses []newAddress) (probes []usageP
 		x.last = d.probes.Record(x.request.Target)
 		isSilent := x.last.Newer(silenceFor) && !x.last.Replied()
 		canProbe := x.isGateway || (!a.NoProbe && support != lan.AllDropped)
-		if isSilent {
+		switch {
+		case lan.Link(&snap, a.Dev).NoARP:
+			reply.NoARP = append(reply.NoARP, address)
+		case isSilent:
 			reply.Silent = append(reply.Silent, address)
-		} else if canProbe {
+		case canProbe:
 			probes = append(probes, x)
 		}
 	}
