@@ -112,12 +112,12 @@ func (w *answerWatch) see(x netif.Seen) {
 // descriptor is a Socket of the kernel.
 type descriptor interface{ FD() int }
 
-// enlargeBuffer makes room for the announcements of so many instances. If that fails, hasNewDrops
+// enlargeBuffer makes room for the announcements of so many addresses. If that fails, hasNewDrops
 // reports the consequence.
-func enlargeBuffer(s Socket, instances int) {
-	const base, perInstance, limit = 1 << 20, 16 << 10, 64 << 20 // in bytes, used only while packets wait
+func enlargeBuffer(s Socket, addresses int) {
+	const base, perAddress, limit = 1 << 20, 16 << 10, 64 << 20 // in bytes, used only while packets wait
 	d, isKernel := s.(descriptor)
-	size := min(base+instances*perInstance, limit)
+	size := min(base+addresses*perAddress, limit)
 	if isKernel && unix.SetsockoptInt(d.FD(), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size) != nil {
 		_ = unix.SetsockoptInt(d.FD(), unix.SOL_SOCKET, unix.SO_RCVBUF, size)
 	}
