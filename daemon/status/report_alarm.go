@@ -48,6 +48,9 @@ type Alarm struct {
 	// instance with one of its checks, or both as TOPIC@NODE. It is empty for the cluster as a whole.
 	Cause   Cause  `json:"cause,omitempty"`
 	Subject string `json:"subject,omitempty"`
+	// RaisedBy lists, for people, the nodes that raise the alarm themselves. It is empty for a finding of the
+	// queried node about the cluster.
+	RaisedBy string `json:"raised_by,omitempty"`
 	// IsUpcoming marks a warning about a problem that has not begun, such as a certificate that is still valid.
 	IsUpcoming bool `json:"upcoming,omitempty"`
 }

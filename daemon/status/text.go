@@ -36,16 +36,23 @@ const recent = 15 * time.Minute // how long a takeover is listed below the table
 // longer. The first line is never wrapped, because scripts read it.
 func (s *Status) Write(w io.Writer) {
 	fmt.Fprintln(w, s.headline())
-	s.writeBody(w)
+	s.writeBody(w, full)
 }
 
-// WriteForTerminal is like Write, but wraps the first line at the given number of columns.
+// WriteForTerminal is like Write, but wraps the first line at the given number of columns. If the text
+// would not fit a screen of 24 lines, it folds the rows and alarms that repeat.
 func (s *Status) WriteForTerminal(w io.Writer, columns int) {
-	fmt.Fprintln(w, wrappedAt(columns, s.headline(), "", "  "))
-	s.writeBody(w)
+	headline := wrappedAt(columns, s.headline(), "", "  ") + "\n"
+	var body strings.Builder
+	s.writeBody(&body, full)
+	if strings.Count(headline+body.String(), "\n") >= screenLines {
+		body.Reset()
+		s.writeBody(&body, brief)
+	}
+	fmt.Fprint(w, headline, body.String())
 }
 
-func (s *Status) writeBody(w io.Writer) {
+func (s *Status) writeBody(w io.Writer, form textForm) {
 	fmt.Fprintln(w)
 	switch {
 	case len(s.Instances) == 0 && len(s.Members) > 0 && s.Config.Version == 0:
@@ -54,21 +61,20 @@ func (s *Status) writeBody(w io.Writer) {
 		fmt.Fprintln(w, "no vrrp_instance is configured")
 	default:
 		t := table{head: []string{"VIP", "INSTANCE", "HOLDER", "VERIFIED", "SINCE", "BACKUPS (effective priority)"}}
-		reasons := s.newReasonFilter()
-		for i := range s.Instances {
-			if !s.Instances[i].isSummarised() {
-				t.rows = append(t.rows, s.Instances[i].row(s, reasons))
-			}
-		}
+		var isFolded bool
+		t.rows, isFolded = s.instanceRows(form)
 		if len(t.rows) > 0 {
 			t.write(w)
+		}
+		if isFolded {
+			fmt.Fprintln(w, foldedRowsHint)
 		}
 		if len(t.rows) > 0 && len(s.Pools) > 0 {
 			fmt.Fprintln(w)
 		}
 		s.writePools(w)
 	}
-	s.writeTakeovers(w)
+	s.writeTakeovers(w, form)
 	s.writeFailoverTimes(w)
 	s.writeFencing(w)
 	s.writeUnrouted(w)
@@ -76,10 +82,10 @@ func (s *Status) writeBody(w io.Writer) {
 	for n := range s.Maintenance {
 		section(w, s.Maintenance[n].text(s.AsOf))
 	}
-	s.writeGroups(w)
+	s.writeGroups(w, form)
 	s.writeProbePorts(w)
 	s.writeLoadBalancing(w)
-	for _, a := range s.foldedAlarms() {
+	for _, a := range s.alarmsIn(form) {
 		text := a.Text
 		if !a.At.IsZero() {
 			text += " (" + strings.ReplaceAll(phrase.Age(s.AsOf.Sub(a.At))+" ago", " ", phrase.NoBreak) + ")"
@@ -91,7 +97,7 @@ func (s *Status) writeBody(w io.Writer) {
 	}
 }
 
-func (s *Status) writeTakeovers(w io.Writer) {
+func (s *Status) writeTakeovers(w io.Writer, form textForm) {
 	// A sync group, or everything that a failed node held, gets one line.
 	type move struct {
 		owner, cause string
@@ -121,7 +127,7 @@ func (s *Status) writeTakeovers(w io.Writer) {
 	for n, m := range moves {
 		lines[n] = fmt.Sprintf("%s went to %s %s ago: %s", phrase.Abridged(m.instances), m.owner, phrase.Age(s.AsOf.Sub(m.at)), m.cause)
 	}
-	section(w, lines...)
+	section(w, form.limit(lines, "takeovers")...)
 }
 
 // groupOf returns the sync group of an instance, or nil.
@@ -189,9 +195,10 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 	if len(s.VirtualServers) == 0 {
 		return
 	}
+	isDown := func(v *VirtualServer) bool { return v.State != HealthUp && !v.Suspended }
 	down, reals, alive := 0, 0, 0
 	for _, v := range s.VirtualServers {
-		down += phrase.Bit(v.State != HealthUp)
+		down += phrase.Bit(isDown(&v))
 		reals += len(v.RealServers)
 		for _, r := range v.RealServers {
 			alive += phrase.Bit(r.Alive)
@@ -201,7 +208,7 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 	listed := phrase.Either(down > maxSimilarAlarms+1, maxSimilarAlarms, down)
 	left := listed
 	for _, v := range s.VirtualServers {
-		if v.State != HealthUp && left > 0 {
+		if isDown(&v) && left > 0 {
 			left--
 			fmt.Fprintf(w, "  %s has been %s for %s\n", v.Name, v.State, phrase.Age(s.AsOf.Sub(v.Since)))
 		}
@@ -312,7 +319,7 @@ func (p *Peer) backupText(omitReason bool) string {
 }
 
 // writeGroups prints the shared sync groups and the nodes that differ.
-func (s *Status) writeGroups(w io.Writer) {
+func (s *Status) writeGroups(w io.Writer, form textForm) {
 	var lines []string
 	for _, g := range s.Groups {
 		if len(g.Instances) == 0 || s.summarisesGroup(&g) {
@@ -321,7 +328,7 @@ func (s *Status) writeGroups(w io.Writer) {
 		lines = append(lines, fmt.Sprintf("Sync group %s (%s) is held by %s and fully configured on %s",
 			g.Name, strings.Join(g.Instances, ", "), cmp.Or(g.Holder, "no single node"), strings.Join(g.Nodes, ", ")))
 	}
-	section(w, lines...)
+	section(w, form.limit(lines, "sync groups")...)
 }
 
 // String returns a line such as "lb2 has been in maintenance for 12 min, for 48 min more: new

@@ -33,7 +33,7 @@ func (a *Alarm) foldKey(downSubjects map[string]bool) (key foldKey, ok bool) {
 	switch topic, _ := a.topicAndNode(); {
 	case a.Instance != "":
 	case a.Cause == CauseRealServerDown:
-		key.pattern = string(a.Cause)
+		key.pattern = string(a.Cause) + " " + a.RaisedBy // the servers that are down everywhere must not hide the others
 	case downSubjects[topic]:
 		key.pattern = string(CauseVirtualServerDead)
 	case a.Kind == OfBalancer || a.Reason == reasoncode.BalancerTrouble:
@@ -66,12 +66,17 @@ func (f *fold) summary() Alarm {
 	return Alarm{Text: text + ", for " + phrase.FirstOf(names, maxFoldedNames)}
 }
 
+func (s *Status) downSubjects() map[string]bool {
+	subjects := map[string]bool{}
+	for n := range s.VirtualServers {
+		subjects[DownSubject(s.VirtualServers[n].Name)] = true
+	}
+	return subjects
+}
+
 // foldedAlarms returns the alarms, with those beyond maxSimilarAlarms replaced by a summary.
 func (s *Status) foldedAlarms() (out []Alarm) {
-	downSubjects := map[string]bool{}
-	for n := range s.VirtualServers {
-		downSubjects[DownSubject(s.VirtualServers[n].Name)] = true
-	}
+	downSubjects := s.downSubjects()
 	folds := map[foldKey]*fold{}
 	for _, a := range s.shownAlarms() {
 		key, canFold := a.foldKey(downSubjects)
@@ -104,12 +109,13 @@ func (s *Status) foldedAlarms() (out []Alarm) {
 type reasonFilter struct {
 	alarms  map[string][]string // the texts, by instance
 	isGiven map[nodeReason]bool // an earlier row has had the reason
+	form    textForm            // the brief one does not repeat a reason for another node either
 }
 
 type nodeReason struct{ node, reason string }
 
-func (s *Status) newReasonFilter() *reasonFilter {
-	f := &reasonFilter{alarms: map[string][]string{}, isGiven: map[nodeReason]bool{}}
+func (s *Status) newReasonFilter(form textForm) *reasonFilter {
+	f := &reasonFilter{form: form, alarms: map[string][]string{}, isGiven: map[nodeReason]bool{}}
 	for n := range s.Alarms {
 		a := &s.Alarms[n]
 		f.alarms[a.Instance] = append(f.alarms[a.Instance], a.Text)
@@ -123,7 +129,11 @@ func (f *reasonFilter) isNew(instance string, p *Peer) bool {
 	if p.IsBackup() || f.isGiven[key] {
 		return false
 	}
-	f.isGiven[key] = true
+	isRepeat := f.form == brief && f.isGiven[nodeReason{reason: p.Reason}]
+	f.isGiven[key], f.isGiven[nodeReason{reason: p.Reason}] = true, true
+	if isRepeat {
+		return false
+	}
 	hasReason := func(text string) bool { return strings.Contains(text, p.Reason) }
 	return !slices.ContainsFunc(f.alarms[instance], hasReason) && !slices.ContainsFunc(f.alarms[""], hasReason)
 }

@@ -71,8 +71,10 @@ func (s *Status) quorumText() string {
 	isLeased := slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Policy == config.PolicyQuorum })
 	isPlainPair := q.Voters == 2 && !isLeased
 	isDegraded := s.Service.Reason != "" && s.Service.Reason != reasoncode.NoAddress
-	held := ", quorum held" + phrase.Either(q.Leader == "", " (leader to be elected)", "")
+	const held = ", quorum held"
 	switch {
+	case q.Have && q.Leader == "": // an election is running
+		return ", no leader"
 	case q.Have && isDegraded:
 		return held
 	case q.Have && q.FailureTolerance > 0:

@@ -38,7 +38,7 @@ func TestInstancesThatMovedTogetherShareALine(t *testing.T) {
 	}
 	s.Instances = append(s.Instances, Instance{Name: "mail", Owner: "lb3", OwnerSince: now.Add(-5 * time.Second), OwnerReason: "lb1 resigned"})
 	var text strings.Builder
-	s.writeTakeovers(&text)
+	s.writeTakeovers(&text, full)
 	if got := text.String(); strings.Count(got, "went to") != 2 || !strings.Contains(got, "VI_0, VI_1, 98 more went to lb2") {
 		t.Errorf("got\n%s", got)
 	}
