@@ -47,7 +47,7 @@ func drillCommand() *cobra.Command {
 		defer cancel()
 		c := daemon(cmd)
 		if !inJSON(cmd) {
-			printConnectionNotes(ctx, cmd.OutOrStdout(), c, args[0])
+			printDrillNotes(ctx, cmd.OutOrStdout(), c, args[0])
 		}
 		defer onInterrupt(cmd, "the current step of the drill finishes by itself, but the address may stay on the other node. "+
 			"`keepmesh status` shows the holder, and `keepmesh failover "+args[0]+"` moves it")()
@@ -68,6 +68,22 @@ func drillCommand() *cobra.Command {
 		return answer(cmd, out, nil, func(w io.Writer) { printDrilled(w, &out) })
 	}
 	return cmd
+}
+
+// printDrillNotes announces what a drill of an instance, address or sync group does to its clients.
+func printDrillNotes(ctx context.Context, w io.Writer, c *client.Client, what string) {
+	s, _ := c.Status(ctx) // the drill reports a daemon that does not reply
+	plan, err := failover.New(&s, what, "", false)
+	if err != nil {
+		return // the drill is refused too
+	}
+	for _, i := range failover.Instances(&s, what) {
+		for _, note := range []string{i.DroppedTrafficNote(plan.Moves[0].To), i.ConnectionsNote()} {
+			if note != "" {
+				fmt.Fprintln(w, "note: "+note)
+			}
+		}
+	}
 }
 
 func drillByResignation(ctx context.Context, cmd *cobra.Command, c *client.Client, what string) error {

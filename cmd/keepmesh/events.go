@@ -179,6 +179,9 @@ func (s *subject) has(e *events.Event) bool {
 		return true
 	}
 	own := slices.Contains(s.names, e.Instance) || len(s.found) == 0 && (e.Node == s.asked || e.Member == s.asked) // a removed node too
+	if len(s.found) == 1 && s.found[0].Name == e.Instance {
+		own = !slices.Contains(s.now.NamesakeNodes(s.found[0]), e.Node)
+	}
 	s.seen = s.seen || own
 	return own
 }

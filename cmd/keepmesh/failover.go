@@ -64,7 +64,7 @@ func failoverCommand() *cobra.Command {
 		want.To, want.Plan = plan.Moves[0].To, plan.ID
 		var connections map[string]*status.EndConnections
 		if len(plan.Notes) > 0 && !inJSON(cmd) { // a plan that ends connections has a note
-			connections = connectionsOf(ctx, c)
+			connections = connectionsOf(ctx, c, want.What)
 		}
 		out, err := c.Failover(ctx, want)
 		if errors.Is(err, client.ErrNoReply) {
@@ -75,7 +75,7 @@ func failoverCommand() *cobra.Command {
 				fmt.Fprintf(w, "the cloud provider refused the move to %s, so %s took over\n", want.To, out.Moves[0].To)
 			}
 			printHandedOver(w, out.Done)
-			printEndedConnections(ctx, w, c, out.Moves, connections)
+			printEndedConnections(ctx, w, c, want.What, out.Moves, connections)
 			fmt.Fprintf(w, "kept there until %s; then the configured priorities apply again\n", out.Until.Local().Format("15:04:05"))
 		})
 	}

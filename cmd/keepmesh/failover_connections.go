@@ -17,13 +17,13 @@ import (
 // The counters of end_connections are polled after a move until they cover the listed connections.
 const endedPollInterval, endedTimeout = 100 * time.Millisecond, 2 * time.Second
 
-// connectionsOf returns the state of end_connections by instance. It is empty if the status is
-// unavailable, which is no reason to fail a move.
-func connectionsOf(ctx context.Context, c *client.Client) map[string]*status.EndConnections {
+// connectionsOf returns the state of end_connections for the instances that move, by name. It is empty
+// if the status is unavailable, which is no reason to fail a move.
+func connectionsOf(ctx context.Context, c *client.Client, what string) map[string]*status.EndConnections {
 	s, _ := c.Status(ctx)
 	out := map[string]*status.EndConnections{}
-	for n := range s.Instances {
-		if i := &s.Instances[n]; i.Connections != nil {
+	for _, i := range failover.Instances(&s, what) {
+		if i.Connections != nil {
 			out[i.Name] = i.Connections
 		}
 	}
@@ -31,13 +31,13 @@ func connectionsOf(ctx context.Context, c *client.Client) map[string]*status.End
 }
 
 // printEndedConnections prints what end_connections has done since before the moves.
-func printEndedConnections(ctx context.Context, w io.Writer, c *client.Client, moves []failover.Move, before map[string]*status.EndConnections) {
+func printEndedConnections(ctx context.Context, w io.Writer, c *client.Client, what string, moves []failover.Move, before map[string]*status.EndConnections) {
 	moves = slices.DeleteFunc(slices.Clone(moves), func(m failover.Move) bool { return before[m.Instance] == nil || before[m.Instance].Listed == 0 })
 	if len(moves) == 0 {
 		return
 	}
 	for deadline := time.Now().Add(endedTimeout); ; {
-		after, text, complete := connectionsOf(ctx, c), "", true
+		after, text, complete := connectionsOf(ctx, c, what), "", true
 		for _, m := range moves {
 			line, done := endedText(m, before[m.Instance], after[m.Instance])
 			text, complete = text+line, complete && done
@@ -71,24 +71,4 @@ func endedText(m failover.Move, before, after *status.EndConnections) (line stri
 		line += fmt.Sprintf(" so far (%d were listed)", before.Listed)
 	}
 	return line + "\n", complete
-}
-
-// printConnectionNotes announces how many connections a drill of an instance, address or sync group
-// will end.
-func printConnectionNotes(ctx context.Context, w io.Writer, c *client.Client, what string) {
-	s, _ := c.Status(ctx) // the drill reports a daemon that does not reply
-	instances := s.Named(what)
-	for _, g := range s.Groups {
-		if g.Name == what || slices.ContainsFunc(s.Named(what), func(i *status.Instance) bool { return slices.Contains(g.Members, i.Name) }) {
-			instances = nil
-			for _, member := range g.Members {
-				instances = append(instances, s.Named(member)...)
-			}
-		}
-	}
-	for _, i := range instances {
-		if note := i.ConnectionsNote(); note != "" {
-			fmt.Fprintln(w, "note: "+note)
-		}
-	}
 }

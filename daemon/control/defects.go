@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // maxDefects is how many defects of the configuration a node lists in status.
@@ -96,6 +97,20 @@ func (p *process) flaws() (out []status.Flaw) {
 		}
 	}
 	return out
+}
+
+// strictGateways returns the value of status.Node.StrictGateways.
+func (p *process) strictGateways() (instances []string) {
+	list := p.defects.Load()
+	if list == nil {
+		return nil
+	}
+	for _, d := range *list {
+		if d.Flaw != nil && d.Flaw.Reason == reasoncode.TrafficDropped && forwardsPackets() {
+			instances = append(instances, d.Flaw.Instances...)
+		}
+	}
+	return instances
 }
 
 // forwardsPackets reports whether this host is a router for either family.

@@ -76,7 +76,7 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 	}
 	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(snap), slowVoterAlarms(snap, &view), alarms.RunDir(p.runDir), alarms.NeighbourTables(), alarms.ConntrackTable(os.DirFS("/proc")))
 	n.Alarms = append(n.Alarms, alarms.SuspendedBFD(snap.BFD)...)
-	n.Flaws = p.flaws()
+	n.Flaws, n.StrictGateways = p.flaws(), p.strictGateways()
 	n.StartupDelayMS = snap.StartupDelayMS
 	n.Clock = time.Now()
 	n.Ordinary = snap.Ordinary

@@ -10,9 +10,11 @@ import (
 // nodes that could serve an instance and its sync group, and those instances. to is empty if there is
 // none, if the queried node is not their only holder, or if a manual failover keeps them there.
 func FirstFit(s *status.Status, instance string, nodes []string) (to string, moved []*status.Instance) {
-	moved = instances(s, instance)
+	moved = ownInstances(s, instance)
 	mustStay := func(i *status.Instance) bool {
-		isKept := slices.ContainsFunc(s.Holds, func(h status.Hold) bool { return h.Instance == i.Name })
+		isKept := slices.ContainsFunc(s.Holds, func(h status.Hold) bool {
+			return h.Instance == i.Name && !slices.Contains(s.NamesakeNodes(i), h.Node)
+		})
 		return isKept || i.Held != status.ByOne || i.Owner != s.Node
 	}
 	if len(moved) == 0 || slices.ContainsFunc(moved, mustStay) {

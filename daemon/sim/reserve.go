@@ -1,17 +1,26 @@
 package sim
 
-import "github.com/keepmesh/keepmesh/vrrp"
+import (
+	"net/netip"
+	"slices"
 
-// Reserve bars all nodes from some instances, except for the holder that each one maps to. The returned
-// function ends that.
-func (c *Cluster) Reserve(holders map[string]string) (end func()) {
+	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/vrrp"
+)
+
+// Reserve bars all nodes from the instances with some addresses, except for the holder that each address
+// maps to. The returned function ends that.
+func (c *Cluster) Reserve(holders map[netip.Addr]string) (end func()) {
 	adjust := func(override func(p *process, instance string) vrrp.Adjusted) {
 		for _, n := range c.nodes {
 			n.do(func(p *process) {
+				isForAnother := func(a netif.Address) bool {
+					holder, isReserved := holders[a.Prefix.Addr()]
+					return isReserved && holder != p.Name
+				}
 				for k, id := range p.ids {
-					name := p.VRRP.Router.Instances[k].Name
-					if holder, isReserved := holders[name]; isReserved && holder != p.Name {
-						event := override(p, name)
+					if slices.ContainsFunc(p.VRRP.Instances[k].Addresses(), isForAnother) {
+						event := override(p, p.VRRP.Router.Instances[k].Name)
 						event.Instance = id
 						p.speaker.Inject(&event)
 					}

@@ -96,6 +96,8 @@ type Instance struct {
 	Service   Service  `json:"service"`
 	// FitBackups names the nodes that could serve in place of the holder, given enough votes.
 	FitBackups []string `json:"fit_backups,omitempty"`
+	// DroppedOn names the nodes on which vrrp_strict drops all traffic to the addresses.
+	DroppedOn []string `json:"dropped_on,omitempty"`
 	// why the queried node, which claims to hold, may not be the holder that clients see
 	Doubt string `json:"doubt,omitempty"`
 	// OwnerSince is when the holder took over, by the queried node's clock, and OwnerReason is why.
@@ -162,6 +164,14 @@ type Instance struct {
 
 // Addresses returns all addresses that move with the instance.
 func (i *Instance) Addresses() []string { return slices.Concat(i.VIPs, i.ExcludedVIPs) }
+
+// DroppedTrafficNote returns the warning for a move to a node that drops the traffic, or "".
+func (i *Instance) DroppedTrafficNote(to string) string {
+	if !slices.Contains(i.DroppedOn, to) {
+		return ""
+	}
+	return to + " has vrrp_strict, which drops all traffic to the addresses of " + i.Name + ". There they work only as gateways"
+}
 
 // Verified says whether other nodes reach the addresses at their holder.
 type Verified struct {

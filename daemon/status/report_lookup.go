@@ -30,6 +30,34 @@ func (s *Status) Named(name string) []*Instance {
 	return out
 }
 
+// Selector returns an argument for which Named finds only i. That is its name, or one of its addresses if
+// another virtual router has the same name. It falls back to the name.
+func (s *Status) Selector(i *Instance) string {
+	for _, name := range slices.Concat([]string{i.Name}, phrase.BareAddresses(i.Addresses())) {
+		if len(s.Named(name)) == 1 {
+			return name
+		}
+	}
+	return i.Name
+}
+
+// NamesakeNodes returns the nodes that use i's name for another virtual router. Their events and holds
+// with that name do not concern i.
+func (s *Status) NamesakeNodes(i *Instance) (nodes []string) {
+	for n := range s.Instances {
+		other := &s.Instances[n]
+		if other == i || other.Name != i.Name {
+			continue
+		}
+		for _, p := range other.Places(s) {
+			if other.NameOn(p.Node) == i.Name {
+				nodes = append(nodes, p.Node)
+			}
+		}
+	}
+	return nodes
+}
+
 // Unknown returns a hint for a name that matches no instance.
 func (s *Status) Unknown(name string) string {
 	var names []string

@@ -34,6 +34,9 @@ type Node struct {
 	Networks  map[string][]string `json:"networks,omitempty"` // the prefixes of each interface, by its name
 	Alarms    []Alarm             `json:"alarms,omitempty"`   // the alarms that the node raises itself
 	Flaws     []Flaw              `json:"flaws,omitempty"`
+	// StrictGateways are the instances whose traffic vrrp_strict drops, if the node forwards packets. Releases
+	// before capability 15 report none.
+	StrictGateways []string `json:"strict_gateways,omitempty"`
 	// Maintenance and Holds are operators' requests. Their times are by the node's clock, which
 	// read Clock when it made the report.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`

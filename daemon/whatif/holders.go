@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -27,26 +28,29 @@ func (r *run) adopt(s *status.Status, hasPools bool) (since time.Duration, err e
 }
 
 // misplaced returns the real holder of each instance whose simulated election another node has won, as can
-// happen with nopreempt or equal priorities. The levels of a pool decide its holders.
-func (r *run) misplaced(s *status.Status) map[string]string {
-	holders := map[string]string{}
-	actual := map[string]string{}
+// happen with nopreempt or equal priorities. The keys are the instances' first addresses. The levels of a
+// pool decide its holders.
+func (r *run) misplaced(s *status.Status) map[netip.Addr]string {
+	holders := map[netip.Addr]string{}
+	actual := map[string][]*status.Instance{}
 	for i := range xslices.Refs(s.Instances) {
-		if i.Held == status.ByOne && i.Pool == nil {
-			actual[i.Name] = i.Owner
-		}
+		actual[i.Name] = append(actual[i.Name], i)
 	}
-	for _, i := range r.instances {
-		simulated := r.c.Holders(netip.MustParseAddr(i.Addresses[0]))
-		if holder := actual[i.Name]; holder != "" && !slices.Contains(simulated, holder) {
-			holders[i.Name] = holder
+	for _, simulated := range r.instances {
+		address, namesakes := netip.MustParseAddr(simulated.Addresses[0]), actual[simulated.Name]
+		for _, i := range namesakes {
+			isSame := len(namesakes) == 1 || slices.Contains(phrase.BareAddresses(i.Addresses()), simulated.Addresses[0])
+			hasHolder := i.Held == status.ByOne && i.Pool == nil && i.Owner != ""
+			if isSame && hasHolder && !slices.Contains(r.c.Holders(address), i.Owner) {
+				holders[address] = i.Owner
+			}
 		}
 	}
 	return holders
 }
 
 // place moves instances to their holders. They stay there unless another node preempts without a delay.
-func (r *run) place(holders map[string]string) error {
+func (r *run) place(holders map[netip.Addr]string) error {
 	end := r.c.Reserve(holders)
 	if err := r.settle(); err != nil {
 		return err

@@ -34,7 +34,8 @@ func applyForecast(step *Step, f *sim.Fault, s *status.Status) {
 		simulated := &step.Instances[n]
 		for _, i := range s.Named(simulated.Name) {
 			delayed := i.Replaced != nil && i.Replaced.Why != "" && i.Failover != nil
-			if delayed && slices.Contains(f.Nodes, i.Owner) && simulated.NobodyMS < cmp.Or(i.Failover.AfterMS, i.Failover.WithinMS) {
+			hasLostHolder := slices.Contains(f.Nodes, i.Owner) && slices.Contains(simulated.Before, i.Owner)
+			if delayed && hasLostHolder && simulated.NobodyMS < cmp.Or(i.Failover.AfterMS, i.Failover.WithinMS) {
 				simulated.NobodyMS = i.Failover.WithinMS
 			}
 		}

@@ -134,3 +134,23 @@ func TestWitnessNeedsNoLinesInAnInstance(t *testing.T) {
 		t.Errorf("got %+v and %v, want lb2 as the holder", steps, err)
 	}
 }
+
+func TestTwoPairsWithOneInstanceNameAreBothSimulated(t *testing.T) {
+	const form = "vrrp_instance VI {\ninterface eth0\nvirtual_router_id %d\npriority %d\nvirtual_ipaddress {\n10.0.0.%[1]d\n}\n}\n"
+	q := &Question{Faults: []string{"lb3 dies"}}
+	for n := range 4 {
+		text := config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: fmt.Sprintf(form, 51+n/2, 150-n)}}}
+		q.Nodes = append(q.Nodes, Node{Name: fmt.Sprint("lb", n+1), Text: text})
+	}
+	steps, err := Ask(q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, i := range steps[1].Instances {
+		got = slices.Concat(got, i.Before, i.Holders)
+	}
+	if want := []string{"lb1", "lb1", "lb3", "lb4"}; !slices.Equal(got, want) {
+		t.Errorf("the holders before and after are %v, want %v", got, want)
+	}
+}

@@ -297,6 +297,9 @@ func (r *router) assemble(in *Input) status.Instance {
 			p.StartupDelayMS = startupDelay(v.node).Milliseconds()
 			out.Peers = append(out.Peers, p)
 		}
+		if v.dropsTraffic() {
+			out.DroppedOn = append(out.DroppedOn, v.node.Name)
+		}
 		for _, a := range v.inst.VIPs {
 			if !slices.Contains(phrase.BareAddresses(append(out.VIPs, out.OtherVIPs...)), phrase.BareAddress(a)) {
 				out.OtherVIPs = append(out.OtherVIPs, a)

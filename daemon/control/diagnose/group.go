@@ -41,7 +41,7 @@ func ShareGroups(nodes []status.Node, version uint64) []SharedGroup {
 	for i := range out {
 		g := &out[i]
 		g.Instances = prevailing(votes[g.Name])
-		routers := routersOf(current, g.Instances)
+		routers := routersOf(definersFirst(current, func(at int) bool { return hasGroup(&nodes[at], g.Name) }), g.Instances)
 		for at, n := range nodes {
 			if own, missing := current[at].Match(routers); len(missing) == 0 {
 				g.Nodes = append(g.Nodes, n.Name)
@@ -86,6 +86,20 @@ func routersOf(nodes []override.Node, names []string) []override.Instance {
 		}
 	}
 	return xslices.Map(names, func(name string) override.Instance { return override.Instance{Name: name} })
+}
+
+// definersFirst puts the nodes that have a group first. Others may use its members' names for other routers.
+func definersFirst(nodes []override.Node, isDefiner func(at int) bool) (out []override.Node) {
+	for at := range nodes {
+		if isDefiner(at) {
+			out = append(out, nodes[at])
+		}
+	}
+	return append(out, nodes...)
+}
+
+func hasGroup(n *status.Node, name string) bool {
+	return slices.ContainsFunc(n.Groups, func(g ipc.GroupStatus) bool { return g.Name == name })
 }
 
 // soleOwners returns the owner of each instance that has exactly one holder, by the instance's name.

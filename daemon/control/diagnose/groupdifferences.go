@@ -66,11 +66,13 @@ func groupDifferences(nodes []groupedNode, g *SharedGroup) []status.GroupDiffere
 	if len(g.Instances) == 0 {
 		return nil
 	}
-	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n groupedNode) bool {
-		runsAny := slices.ContainsFunc(g.Instances, func(name string) bool { return n.runs[name] })
-		return n.Config.Trial || (!runsAny && n.members[g.Name] == nil)
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n groupedNode) bool { return n.Config.Trial })
+	renamed := xslices.Map(nodes, func(n groupedNode) override.Node { return n.renamed })
+	routers := routersOf(definersFirst(renamed, func(at int) bool { return nodes[at].members[g.Name] != nil }), g.Instances)
+	nodes = slices.DeleteFunc(nodes, func(n groupedNode) bool {
+		own, _ := n.renamed.Match(routers)
+		return len(own) == 0 && n.members[g.Name] == nil
 	})
-	routers := routersOf(xslices.Map(nodes, func(n groupedNode) override.Node { return n.renamed }), g.Instances)
 	var odd, definers []status.GroupDifference
 	strangers := 0 // the nodes that differ and have no group of this name
 	for _, n := range nodes {

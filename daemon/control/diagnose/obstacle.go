@@ -247,8 +247,9 @@ func (r *router) shortcomings(v *view) (list []shortcoming) {
 		add(obstacle{reason: reasoncode.BalancerTrouble, node: name, one: "a virtual server would not work on " + nodeMark + " (" + balancing.Reason + ")"}, false)
 	}
 	if v.flaw(reasoncode.TrafficDropped) != nil {
-		// A foreign holder does not report its flaws, and usually has the same file.
-		add(trafficDropped(v), r.foreign != "" || (holder != nil && holder.flaw(reasoncode.TrafficDropped) != nil))
+		// A foreign holder does not report its flaws. Only a gateway can serve with this one.
+		isForeignGateway := r.foreign != "" && v.isStrictGateway()
+		add(trafficDropped(v), isForeignGateway || (holder != nil && holder.flaw(reasoncode.TrafficDropped) != nil))
 	}
 	// The last two pass by themselves, so they must not hide a fault.
 	if left := startupDelay(v.node); left > 0 {
@@ -311,6 +312,14 @@ func checkFails(v *view, tracker string) obstacle {
 
 func trafficDropped(v *view) obstacle {
 	return on(reasoncode.TrafficDropped, v.node.Name, "vrrp_strict drops the traffic")
+}
+
+// isStrictGateway reports whether vrrp_strict drops the instance's traffic on a node that forwards.
+func (v *view) isStrictGateway() bool { return slices.Contains(v.node.StrictGateways, v.inst.Name) }
+
+// dropsTraffic reports whether vrrp_strict drops the instance's traffic, even if that raises no alarm.
+func (v *view) dropsTraffic() bool {
+	return v.isStrictGateway() || v.flaw(reasoncode.TrafficDropped) != nil
 }
 
 // flaw returns the flaw of one kind that the node reports for the instance, or nil.

@@ -32,9 +32,11 @@ func Courses(s *status.Status, from time.Time, log []events.Event, incomplete []
 			lastHeld:      s.Instances[n].LastHeld,
 			hasSilentPeer: slices.ContainsFunc(s.Instances[n].Peers, func(p status.Peer) bool { return !p.Live }),
 		}
+		namesakeNodes := s.NamesakeNodes(&s.Instances[n])
 		for _, e := range log {
+			isOfNamesake := e.Kind == reasoncode.KindState && slices.Contains(namesakeNodes, e.Node)
 			// Each node's events were read at another time, so they are complete only up to the status.
-			if !e.At.After(s.AsOf) {
+			if !e.At.After(s.AsOf) && !isOfNamesake {
 				c.add(&e, s.Instances[n].Name)
 			}
 		}

@@ -62,28 +62,26 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 	if first.Foreign {
 		return out, &failover.Refusal{Why: first.From + ", which holds " + first.Instance + ", is not a member of the cluster", Try: "--way resign moves it"}
 	}
+	drilled := failover.Instances(&s, want.What)[0]
 	var also []string
 	for n := range s.Instances {
 		i := &s.Instances[n]
 		if i.Owner != first.From {
 			continue
 		}
-		if err := failover.Followed(&s, i.Name); err != nil {
+		if err := failover.Followed(&s, s.Selector(i)); err != nil {
 			return out, fmt.Errorf("everything that %s holds would move: %w", first.From, err)
 		}
-		if i.Name == first.Instance {
+		if i == drilled {
 			continue
 		}
-		if _, err := failover.New(&s, i.Name, "", false); err != nil {
+		if _, err := failover.New(&s, s.Selector(i), "", false); err != nil {
 			return out, fmt.Errorf("everything that %s holds would move: %w", first.From, err)
 		}
 		also = append(also, i.Name)
 	}
-	err = o.host.Call(ctx, first.To, "/v1/node/rehearse", rehearsal{want.Way, first.Instance, first.From, want.By}, &out)
-	out.Also = also
-	if i := s.Named(first.Instance); len(i) == 1 {
-		out.Within = predictedTime(i[0], want.Way)
-	}
+	err = o.host.Call(ctx, first.To, "/v1/node/rehearse", rehearsal{want.Way, drilled.NameOn(first.To), first.From, want.By}, &out)
+	out.Also, out.Within = also, predictedTime(drilled, want.Way)
 	return out, err
 }
 

@@ -327,6 +327,10 @@ func (o *Operator) Returned(node string) {
 	snap, _ := o.set.Last()
 	for _, own := range holds {
 		name := nameAt(&there, snap.Named(own.Instance))
+		hasName := func(i ipc.InstanceStatus) bool { return i.Name == own.Instance }
+		if name == "" && slices.ContainsFunc(there.Instances, hasName) {
+			continue // that node uses the name for another virtual router
+		}
 		for _, h := range there.Holds {
 			if h.Instance == cmp.Or(name, own.Instance) && there.Clock.Sub(h.Since) > time.Since(own.Since) {
 				o.outdate(node, status.Hold{Instance: h.Instance, Since: h.Since})

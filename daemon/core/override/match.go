@@ -7,13 +7,13 @@ import (
 
 // likenesses are the rules for recognising a virtual router on another node, the strictest first.
 // Names are local to a node, a gateway may use one VRID on all its LANs, and an operator may be
-// changing a VRID or an address one node at a time.
+// changing a VRID or an address one node at a time. If both differ, the name is a coincidence.
 var likenesses = []func(a, b *Instance) bool{
 	func(a, b *Instance) bool { return a.hasIDOf(b) && a.sharesAddress(b) },
 	func(a, b *Instance) bool { return a.hasIDOf(b) && a.Name == b.Name },
 	func(a, b *Instance) bool { return a.sharesAddress(b) },
 	func(a, b *Instance) bool { return a.hasIDOf(b) && (!a.hasUniqueAddress() || !b.hasUniqueAddress()) },
-	func(a, b *Instance) bool { return a.Name == b.Name },
+	func(a, b *Instance) bool { return a.Name == b.Name && (!a.hasUniqueAddress() || !b.hasUniqueAddress()) },
 }
 
 func (i *Instance) hasIDOf(other *Instance) bool {

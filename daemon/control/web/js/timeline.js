@@ -1,6 +1,6 @@
 // The timeline of each instance's holders.
 
-// timelines maps an instance's name to its stretches in time order: {node, from, to, reason}, with
+// timelines maps an instance's timelineKey to its stretches in time order: {node, from, to, reason}, with
 // times in ms. An empty node means that nobody held it. In the gaps the holder is unknown.
 let timelines = new Map();
 
@@ -8,7 +8,9 @@ const rangeMS = () => $("range").value * 3600e3;
 // Until the user picks a range, the last hour is loaded and fitRange picks one.
 let rangeIsPicked = false;
 const loadedRangeMS = () => rangeIsPicked ? rangeMS() : 3600e3;
-const stretchesOf = i => timelines.get(i.name) || [];
+// timelineKey tells apart the instances of one name by their order in a list.
+const timelineKey = (list, x, field) => `${x[field]} ${list.filter(other => other[field] == x[field]).indexOf(x)}`;
+const stretchesOf = i => timelines.get(timelineKey(cluster.instances, i, "name")) || [];
 const stretchKey = (i, x) => `${i.name} ${x.node} ${x.from}`;
 const selectedStretch = i => stretchesOf(i).find(x => stretchKey(i, x) == selected.stretch);
 
@@ -32,16 +34,16 @@ function fillGaps(current, fallback) {
 // storeTimelines takes a reply of /v1/holders. That lacks the events of unreachable nodes, so their
 // stretches are kept from earlier replies.
 function storeTimelines(reply) {
-  const anchor = cluster.instances.flatMap(i => selectedStretch(i) || [])[0];
-  timelines = new Map(reply.map(({instance, stretches}) => {
-    const current = stretches.map(x => ({node: x.node, from: Date.parse(x.from), to: Date.parse(x.to), reason: x.why}));
-    const kept = (timelines.get(instance) || []).filter(x => !current.length || x.node && !isReachable(x.node));
+  const i = cluster.instances.find(selectedStretch), anchor = i && selectedStretch(i);
+  timelines = new Map(reply.map(course => {
+    const key = timelineKey(reply, course, "instance");
+    const current = course.stretches.map(x => ({node: x.node, from: Date.parse(x.from), to: Date.parse(x.to), reason: x.why}));
+    const kept = (timelines.get(key) || []).filter(x => !current.length || x.node && !isReachable(x.node));
     // Without those events, a reply can mistake such a stretch for a time without a holder.
     const held = fillGaps(current.filter(x => x.node), kept);
-    return [instance, fillGaps(held, current.filter(x => !x.node))];
+    return [key, fillGaps(held, current.filter(x => !x.node))];
   }));
   // The start of a stretch can differ between replies, so select the one that overlaps.
-  const i = {name: selected.instance};
   const same = anchor && stretchesOf(i).find(x => x.node == anchor.node && x.from < anchor.to && x.to > anchor.from);
   selected.stretch = same ? stretchKey(i, same) : "";
 }
