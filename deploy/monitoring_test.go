@@ -33,6 +33,9 @@ func TestAlertRulesFireWhenTheyShould(t *testing.T) {
 	promtool(t, "test", "rules", "keepmesh.test.yml")
 }
 
+// scrapeState matches Prometheus's own metric about its targets.
+var scrapeState = regexp.MustCompile(`\bup\b`)
+
 // board is the part of a Grafana dashboard that queries Prometheus.
 type board struct {
 	Panels []struct {
@@ -61,7 +64,7 @@ func TestMonitoringUsesOnlyExistingMetrics(t *testing.T) {
 	for _, p := range b.Panels {
 		for _, x := range p.Targets {
 			asked += x.Expr + "\n"
-			if strings.Count(x.Expr, "keepmesh_") != strings.Count(x.Expr, `{job="$cluster"`) {
+			if strings.Count(x.Expr, "keepmesh_")+len(scrapeState.FindAllString(x.Expr, -1)) != strings.Count(x.Expr, `{job="$cluster"`) {
 				t.Errorf("%s: %s mixes clusters", p.Title, x.Expr)
 			}
 			if x.LegendFormat == "" {

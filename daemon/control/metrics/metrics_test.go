@@ -177,11 +177,11 @@ global_defs {
 }
 ` + "```" + `
 
-Other hosts then get the metrics and the health checks, and nothing else. In a file that keepalived also reads, write ` + "`#keepmesh: metrics_listen 0.0.0.0:7981`" + `. A ` + "`metrics_listen`" + ` in mesh.conf wins, but ends when the node leaves its cluster. A witness ignores a pushed value, because it may share its host, so set the port in its mesh.conf.
+Open TCP port 7981 to Prometheus in each node's firewall. Other hosts then get the metrics and the health checks, and nothing else. In a file that keepalived also reads, write ` + "`#keepmesh: metrics_listen 0.0.0.0:7981`" + `. A ` + "`metrics_listen`" + ` in mesh.conf wins, but ends when the node leaves its cluster. A witness ignores a pushed value, because it may share its host, so set the port in its mesh.conf.
 
 **Never forward the Unix socket to the network,** as with socat. Each client would get root's rights on the whole API, and could reload or reconfigure the node.
 
-Give each cluster or pair a job whose name starts with keepmesh; the alert rules and the dashboard tell them apart by it. The ` + "`instance`" + ` labels give the alerts the hosts' names.
+Give each cluster or pair a job whose name starts with keepmesh; the alert rules and the dashboard tell them apart by it. Within a job, each virtual router needs an instance name of its own, or they report two holders. The ` + "`instance`" + ` labels give the alerts the hosts' names.
 
 ` + "```yaml" + `
 rule_files:

@@ -65,7 +65,11 @@ func scraped(t *testing.T, fault func(nodes []status.Node, in []Input)) map[stri
 		}
 		others := slices.Concat(nodes[:n:n], nodes[n+1:])
 		in[n].Node = nodes[n]
-		in[n].Cluster = diagnose.Assemble(diagnose.Input{Self: nodes[n], Others: others, Members: in[n].Members, Quorum: *in[n].Quorum, Now: now})
+		seen := diagnose.Input{Self: nodes[n], Now: now}
+		if in[n].Quorum != nil {
+			seen.Others, seen.Members, seen.Quorum = others, in[n].Members, *in[n].Quorum
+		}
+		in[n].Cluster = diagnose.Assemble(seen)
 		for line := range strings.Lines(text(t, &in[n])) {
 			if strings.HasPrefix(line, "#") {
 				continue
@@ -89,13 +93,6 @@ func scraped(t *testing.T, fault func(nodes []status.Node, in []Input)) map[stri
 // healthy cluster.
 func TestRulesFireForTheirFaults(t *testing.T) {
 	slow.Test(t)
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		if os.Getenv("HA_REQUIRE") == "all" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
 	rules, err := filepath.Abs("../../../deploy/prometheus/keepmesh.rules.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -121,6 +118,19 @@ func TestRulesFireForTheirFaults(t *testing.T) {
 		if !fired[m[1]] {
 			t.Errorf("no fault fires %s: add one", m[1])
 		}
+	}
+	runPromtool(t, file)
+}
+
+// runPromtool runs the unit tests in the text of a file.
+func runPromtool(t *testing.T, file string) {
+	t.Helper()
+	promtool, err := exec.LookPath("promtool")
+	if err != nil {
+		if os.Getenv("HA_REQUIRE") == "all" {
+			t.Fatal(err)
+		}
+		t.Skip(err)
 	}
 	test := filepath.Join(t.TempDir(), "faults.yml")
 	if err := os.WriteFile(test, []byte(file), 0o600); err != nil {
@@ -162,6 +172,19 @@ func values(series string, well, ill map[string]float64) string {
 // silence removes the holder's adverts from the backups.
 func silence(nodes []status.Node) {
 	nodes[1].Instances[0].Heard, nodes[2].Instances[0].Heard = nil, nil
+}
+
+func withoutCluster(in []Input) {
+	for n := range in {
+		in[n].Quorum, in[n].Members = nil, nil
+	}
+}
+
+// failCheck lets a weighted check fail on the nodes.
+func failCheck(nodes []status.Node) {
+	for n := range nodes {
+		nodes[n].Instances[0].Terms = []ipc.Term{{Tracker: "script:web", State: "down"}}
+	}
 }
 
 func stallHolder(nodes []status.Node) {
@@ -267,6 +290,18 @@ var faults = []struct {
 		killServer(&in[0], nil)
 		in[0].Events["ALARM"]++
 	}, []string{"KeepmeshAlarm", "KeepmeshRealServerDown"}},
+	{"a backup has suspended its checks", func(_ []status.Node, in []Input) {
+		killServer(&in[1], nil)
+		in[1].LVS.VirtualServers[0].State, in[1].LVS.VirtualServers[0].Suspended = "down", true
+	}, nil},
+	{"a suspended check has a stale result", func(_ []status.Node, in []Input) {
+		killServer(&in[1], nil)
+		in[1].LVS.VirtualServers[0].Suspended = true
+	}, nil},
+	{"a check fails on all nodes without a cluster", func(nodes []status.Node, in []Input) {
+		withoutCluster(in)
+		failCheck(nodes)
+	}, []string{"KeepmeshNotServed"}},
 	{"the servers are down", func(_ []status.Node, in []Input) { in[0].LVS.VirtualServers[0].State = "down" }, []string{"KeepmeshVirtualServerDown"}},
 }
 
