@@ -37,3 +37,10 @@ func TestADuplicateOfADirectlyRoutedAddressMayBeARealServer(t *testing.T) {
 		says(t, in, "Duplicate IP", want)
 	}
 }
+
+func TestSuspendedVirtualServerIsNoOutage(t *testing.T) {
+	in := Input{Self: node("lb1", "aa", true), Now: now, VirtualServers: []status.VirtualServer{{Name: "web", State: status.HealthDown, Suspended: true}}}
+	if s := Assemble(in); s.Service.State == status.NotServed {
+		t.Errorf("the verdict is %q", &s.Service)
+	}
+}
