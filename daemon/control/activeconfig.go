@@ -21,7 +21,7 @@ type activeConfig struct {
 func newActiveConfig(cfg *settings.Control) *activeConfig {
 	c := &activeConfig{skipped: cfg.Unmade, forOthers: cfg.ForOthers, Text: push.Text{
 		Mark: cfg.InForce, Hash: cfg.InForce.Hash, NodeID: cfg.NodeID, Name: cfg.NodeName, OwnFile: cfg.OwnFile, OwnPolicy: cfg.OwnPolicy,
-		NewErrors: cfg.NewErrors.Keys, Interfaces: cfg.Interfaces,
+		NewErrors: cfg.NewErrors.Keys, Interfaces: cfg.Interfaces, OwnName: cfg.OwnName,
 	}}
 	if cfg.Mesh != nil {
 		c.Policy = cfg.Mesh.Fencing.Policy

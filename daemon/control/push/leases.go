@@ -43,6 +43,27 @@ func (c *Pusher) pairWarnings(next *config.Config) []client.ConfigProblem {
 	return []client.ConfigProblem{warning("%s", status.QuorumPairText)}
 }
 
+// voteWarnings names the checks that stop the daemon of a voter under fencing_policy quorum.
+func (c *Pusher) voteWarnings(next *config.Config, role mesh.Role) (warnings []client.ConfigProblem) {
+	if role == mesh.Observer || !c.usesLeases(next) {
+		return nil
+	}
+	for _, s := range next.Scripts {
+		if s.StopsDaemon && isTracked(next, s.Name) {
+			warnings = append(warnings, warning("vrrp_script %s stops the daemon, which also removes the node's vote. Under fencing_policy quorum, "+
+				"no node serves once it has stopped half of the voters. Use `exit 1` in the script instead, and track it with weight 0", s.Name))
+		}
+	}
+	return warnings
+}
+
+// isTracked reports whether an instance or a sync group tracks a script, which otherwise does not run.
+func isTracked(model *config.Config, script string) bool {
+	isScript := func(t config.Track) bool { return t.Name == script }
+	return slices.ContainsFunc(model.Instances, func(i *config.Instance) bool { return slices.ContainsFunc(i.TrackScripts, isScript) }) ||
+		slices.ContainsFunc(model.SyncGroups, func(g *config.SyncGroup) bool { return slices.ContainsFunc(g.TrackScripts, isScript) })
+}
+
 // checkVoters returns an error unless every reachable node is ready for leases.
 func (c *Pusher) checkVoters(ctx context.Context) error {
 	for _, r := range c.reports(ctx, pollTime, c.present(nil), configOrder{Brief: true, Votes: true}) {

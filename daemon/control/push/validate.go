@@ -102,7 +102,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	t := c.set.Text()
 	machine.NodeID, machine.Others, machine.PushedTo = t.Reads(b), t.Others(), t.Mesh
 	machine.Chosen = t.Interfaces
-	machine.Mesh = t.Mesh
+	machine.Mesh, machine.OwnName = t.Mesh, t.OwnName
 	machine.CanRun = config.CanRun
 	if q.Own {
 		machine.PushedTo = nil
@@ -135,7 +135,8 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 			out.Warnings = c.set.Risks(c.life, next)
 		}
 		out.StartsLeases = c.startsLeases(running, next)
-		out.Problems = slices.Concat(out.Problems, sourceWarnings(next), c.pairWarnings(next), c.editWarnings(running, next), c.history.conflictWarnings(b))
+		out.Problems = slices.Concat(out.Problems, sourceWarnings(next), c.pairWarnings(next), c.voteWarnings(next, self.Role),
+			c.editWarnings(running, next), c.history.conflictWarnings(b))
 	}
 	return out
 }
@@ -187,7 +188,7 @@ func (c *Pusher) running() (*config.Config, []config.Problem) {
 	machine := config.Machine()
 	machine.CanRun = config.CanRun
 	t := c.set.Text()
-	machine.Mesh = t.Mesh
+	machine.Mesh, machine.OwnName = t.Mesh, t.OwnName
 	if t.Mesh != nil && t.Mesh.Role == config.Witness {
 		machine = config.Options{} // a witness examines no path that a push names
 	}
