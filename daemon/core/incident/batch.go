@@ -23,8 +23,8 @@ type change struct {
 	wait      time.Duration // how much longer it must last; due unless positive
 	// mayBeOwnFault means that it calls a node down while the reporter seems cut off. It does not count as flapping.
 	mayBeOwnFault bool
-	// beginsOutage means that the incident reaches outageRank.
-	beginsOutage bool
+	// escalates means that the incident rises to criticalRank or outageRank.
+	escalates bool
 }
 
 // dueBatches groups the changes that share a message, such as the faults of a thousand instances
@@ -85,7 +85,7 @@ func summarise(batch []change) Message {
 	if count > maxTexts && first.announced.Instance != "" { // the subject of a mail has only the start
 		m.Text = fmt.Sprintf("%d alarms: %s", count, m.Text)
 	}
-	if (first.opens || first.beginsOutage) && first.entry.Flaps {
+	if (first.opens || first.escalates) && first.entry.Flaps {
 		m.Text = "Flapping, so repeats are not reported until it is stable. " + m.Text
 	}
 	return m

@@ -41,9 +41,12 @@ type Condition struct {
 	IsExcused bool
 }
 
-// outageRank is the rank of a critical alarm about an address without a holder. Such an alarm joins the
-// incident of its cause, which may be critical already.
-const outageRank = 3
+const (
+	criticalRank = 2
+	// outageRank is that of a critical alarm about an address without a holder. Such an alarm joins the
+	// incident of its cause, which may be critical already.
+	outageRank = 3
+)
 
 // rank orders alarms by urgency. Below outageRank it is the code of the severity.
 func rank(severity status.Severity, reason string) int {

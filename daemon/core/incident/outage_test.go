@@ -94,3 +94,18 @@ func TestOutageOfAFlappingIncidentIsAnnouncedOnce(t *testing.T) {
 	}
 	w.sent(firingOutage)
 }
+
+func TestWarningThatKeepsTurningCriticalFlapsOnlyForAWhile(t *testing.T) {
+	const firingWarning = "firing warning check_failed"
+	w := newWorld(t)
+	onBackup := withSeverity(preference, status.Warning)
+	w.show(awhile, onBackup)
+	for range 20 {
+		w.show(awhile, preference)
+		w.show(awhile, onBackup)
+	}
+	w.sent(firingWarning, firingCheck, firingWarning, firingCheck, firingWarning, firingCheck)
+	w.show(time.Hour, onBackup)
+	w.show(awhile, preference)
+	w.sent(firingWarning, firingCheck)
+}
