@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,7 +120,7 @@ func same(b *config.Bundle, files []File, guests []string) error {
 		}
 		for _, c := range config.Diff(own, merged) {
 			if !guest || c.Op != "+" || c.Keyword != "" {
-				return fmt.Errorf("the file of %s cannot be merged with the others (%s %s); %s", f.Node, c.Path, c.Keyword, mergeAdvice(files, c.Keyword))
+				return fmt.Errorf("the file of %s cannot be merged with the others (%s %s); %s", f.Node, c.Path, c.Keyword, mergeAdvice(c.Keyword))
 			}
 		}
 	}
@@ -129,12 +128,9 @@ func same(b *config.Bundle, files []File, guests []string) error {
 }
 
 // mergeAdvice says what to do about a keyword that cannot be merged. A comment gets no @id line.
-func mergeAdvice(files []File, keyword string) string {
-	inComment := regexp.MustCompile(`#keepmesh:\s*` + regexp.QuoteMeta(keyword) + `\b`)
-	for _, f := range files {
-		if keyword != "" && slices.ContainsFunc(f.Bundle.Files, func(x config.BundleFile) bool { return inComment.MatchString(x.Text) }) {
-			return "remove `#keepmesh:` before " + keyword + " in each node's file, and push again"
-		}
+func mergeAdvice(keyword string) string {
+	if bare, isInComment := strings.CutPrefix(keyword, "#keepmesh: "); isInComment {
+		return "remove `#keepmesh:` before " + bare + " in each node's file, and push again"
 	}
 	return "write one file with @id lines and push that"
 }
