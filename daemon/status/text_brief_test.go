@@ -71,3 +71,10 @@ func TestSuspendedVirtualServerIsNotCalledDown(t *testing.T) {
 		t.Errorf("got %s", &text)
 	}
 }
+
+func TestElectionIsNotCalledAQuorum(t *testing.T) {
+	s := Status{Quorum: Quorum{Have: true, Voters: 3, Alive: 2}}
+	if got := s.quorumText(); got != ", no leader" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -326,9 +326,10 @@ func (o *Operator) Returned(node string) {
 	}
 	snap, _ := o.set.Last()
 	for _, own := range holds {
-		name := nameAt(&there, snap.Named(own.Instance))
+		instance := snap.Named(own.Instance)
+		name := nameAt(&there, instance)
 		hasName := func(i ipc.InstanceStatus) bool { return i.Name == own.Instance }
-		if name == "" && slices.ContainsFunc(there.Instances, hasName) {
+		if instance != nil && name == "" && slices.ContainsFunc(there.Instances, hasName) {
 			continue // that node uses the name for another virtual router
 		}
 		for _, h := range there.Holds {

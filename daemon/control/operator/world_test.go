@@ -68,6 +68,7 @@ type node struct {
 	name      string
 	own       int    // priority
 	localName string // of its instance; empty for VI_1
+	otherVRID int    // if not 0, its instance is another virtual router with this VRID
 	nopreempt bool
 	slow      time.Duration // extra delay before it takes over
 	old       bool          // runs a previous release, without the newer requests
@@ -177,6 +178,9 @@ func (n *node) instance() ipc.InstanceStatus {
 	i := ipc.InstanceStatus{
 		Name: cmp.Or(n.localName, "VI_1"), Family: 4, VRID: 51, Interface: "eth0", State: n.state, Since: n.since, Priority: n.own, Effective: n.effective(),
 		VIPs: []string{vip + "/24"}, Source: n.source(), AdvertMS: 1000, LearntMS: 1000, DownMS: 3000 + int64(256-n.effective())*1000/256,
+	}
+	if n.otherVRID != 0 {
+		i.VRID, i.VIPs = n.otherVRID, []string{"10.0.0.101/24"}
 	}
 	i.Routed = n.w.cloud != nil
 	if n.nopreempt {
