@@ -15,7 +15,7 @@ import (
 
 // watchPush prints the progress of a push until it ends. It tolerates a restart of the daemon. undo is
 // printed once the version is active.
-func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, version uint64, undo string) error {
+func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, version uint64, nodes []string, undo string) error {
 	printed := map[string]string{} // the key of the last line about each subject
 	once := func(subject, key, text string) {
 		if key != "" && printed[subject] != key {
@@ -25,7 +25,6 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 	}
 	say := func(about, text string) { once(about, text, text) }
 	var silent time.Time
-	var nodes []versions.Node
 	var phase watchPhase
 	for {
 		now, err := c.Configs(ctx)
@@ -41,13 +40,16 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 			}
 		case now.Push == nil || now.Push.ID != id:
 			if e, ok := now.EntryOfPush(id, version); ok && e.Outcome == versions.Kept {
-				for _, n := range nodes {
-					say(n.Name, "applied") // the last nodes may finish between two polls
+				for _, name := range nodes {
+					say(name, "applied") // nodes may finish between two polls, or before the first
 				}
 			}
 			return ended(out, &now, id, version, undo)
 		default:
-			silent, nodes = time.Time{}, now.Push.Nodes
+			silent, nodes = time.Time{}, nil
+			for _, n := range now.Push.Nodes {
+				nodes = append(nodes, n.Name)
+			}
 			for _, r := range now.Reports {
 				say(r.Node, progress(&r))
 			}

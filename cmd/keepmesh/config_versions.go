@@ -37,7 +37,7 @@ func pendingCommand() *cobra.Command {
 			p := now.Push
 			fmt.Fprintf(cmd.OutOrStdout(), "push %s: version %d by %s from %s since %s\n", p.ID, p.Version, p.Who, p.From, p.Since.Local().Format(time.DateTime))
 			defer onInterrupt(cmd, pushContinues)()
-			return watchPush(cmd.Context(), cmd.OutOrStdout(), c, p.ID, p.Version, undoOf(p.Former))
+			return watchPush(cmd.Context(), cmd.OutOrStdout(), c, p.ID, p.Version, nil, undoOf(p.Former))
 		},
 	}
 	runDirFlag(cmd)
