@@ -26,6 +26,11 @@ type Effects struct {
 	Vanish  []string `json:"vanish,omitempty"`
 	Move    []string `json:"move,omitempty"`
 	Restart []string `json:"restart,omitempty"` // instances that restart, each with the cause
+	// Unfenced and Unchecked are the addresses that stay, but lose fencing_policy quorum or their last check.
+	// Between leaves Unfenced to its caller, because the policy also depends on the cluster. Releases before
+	// capability 15 report neither.
+	Unfenced  []string `json:"unfenced,omitempty"`
+	Unchecked []string `json:"unchecked,omitempty"`
 	// Pools lists the changes to pools, which alter priorities and so may move addresses.
 	Pools []string `json:"pools,omitempty"`
 	// health checks and scripts that are added, removed or changed
@@ -58,6 +63,7 @@ func Between(old, next *config.Config, secrets bool) Effects {
 		}
 	}
 	e.addresses(locations(old), locations(next))
+	e.Unchecked = Losing(next, checked(old), checked(next))
 	before := map[string]*config.Instance{}
 	for _, i := range old.Instances {
 		before[i.Name] = i

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -31,6 +32,13 @@ func (c *Pusher) startsLeases(running, next *config.Config) bool {
 		}
 	}
 	return false
+}
+
+// effectsOf returns what a change of the configuration does on a node, including the end of fencing.
+func (c *Pusher) effectsOf(running, next *config.Config, showsSecrets bool) effects.Effects {
+	e := effects.Between(running, next, showsSecrets)
+	e.Unfenced = effects.Losing(next, c.set.Leased(running), c.set.Leased(next))
+	return e
 }
 
 // pairWarnings warns about fencing_policy quorum in a cluster with two voters.

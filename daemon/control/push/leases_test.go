@@ -2,6 +2,9 @@ package push
 
 import (
 	"net/netip"
+	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -23,4 +26,24 @@ func TestPlanWarnsOfACheckThatRemovesAVote(t *testing.T) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
+}
+
+func TestPlanNamesAnAddressThatLosesItsFencing(t *testing.T) {
+	play(t, 1, func(t *testing.T, w *world) {
+		n := w.nodes[0]
+		if err := os.WriteFile(n.ownFile(), []byte(withLeases), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		renamed := strings.NewReplacer("VI_1", "VI_2").Replace
+		for next, want := range map[string][]string{
+			withLeases:          nil,
+			renamed(withLeases): nil,
+			withMore():          {vip + " (VI_1)"},
+			renamed(withMore()): {vip + " (VI_2)"},
+		} {
+			if got := n.push.check(&validateRequest{Packed: packed(t, next)}).Effects.Unfenced; !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q for\n%s", got, want, next)
+			}
+		}
+	})
 }

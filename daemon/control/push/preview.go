@@ -56,7 +56,7 @@ func (c *Pusher) preview(ctx context.Context, q *client.ConfigSwitch) (client.Co
 	var reachable []string
 	for _, m := range plan.members {
 		if next := plan.next[m.Name]; next != nil {
-			out.Checks = append(out.Checks, client.ConfigCheck{Node: m.Name, Effects: effects.Between(cmp.Or(m.Runs, &config.Config{}), next, false)})
+			out.Checks = append(out.Checks, client.ConfigCheck{Node: m.Name, Effects: c.effectsOf(cmp.Or(m.Runs, &config.Config{}), next, false)})
 		}
 		if m.Answers {
 			reachable = append(reachable, m.Name)

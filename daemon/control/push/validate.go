@@ -11,7 +11,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -129,7 +128,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	case b.Empty() && !q.Own && !q.JudgesEmpty && len(servicesOf(running)) > 0:
 		out.Error = "the configuration is empty, and would end all service; to do that, push it from an upgraded node with --force"
 	case running != nil:
-		out.Effects = effects.Between(running, next, q.Secrets)
+		out.Effects = c.effectsOf(running, next, q.Secrets)
 		out.Outsiders = c.prober.outsiders(c.life)
 		if c.set.Risks != nil {
 			out.Warnings = c.set.Risks(c.life, next)
