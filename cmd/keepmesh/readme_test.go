@@ -36,7 +36,7 @@ func documents(t *testing.T) []document {
 	for _, pattern := range []string{
 		"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md",
 		"lab/*.md", "lab/*/README.md", "daemon/sim/README.md", "vrrp/lease/README.md",
-		"*/DESIGN.md", "*/*/DESIGN.md", "daemon/*/*/DESIGN.md", "cmd/*/internal/*/DESIGN.md",
+		"*/DESIGN.md", "*/*/DESIGN.md", "daemon/*/*/DESIGN.md", "daemon/*/internal/*/DESIGN.md", "cmd/*/internal/*/DESIGN.md",
 	} {
 		names, err := filepath.Glob(filepath.Join(repository, pattern))
 		if err != nil || len(names) == 0 {
@@ -244,9 +244,9 @@ func TestEveryConfigurationInTheDocumentsParses(t *testing.T) {
 				if !json.Valid([]byte(b.text)) {
 					t.Errorf("%s:%d: invalid JSON", d.name, b.line)
 				}
-			case "sh", "console", "dockerfile", "hcl", "text", "mermaid", "yaml": // promtool checks the YAML, in package deploy
+			case "sh", "console", "diff", "dockerfile", "hcl", "text", "mermaid", "yaml": // promtool checks the YAML, in package deploy
 			default:
-				t.Errorf("%s:%d: a block of kind %q is not known; use conf, mesh, json, sh, console, dockerfile, hcl, text, mermaid or yaml", d.name, b.line, b.kind)
+				t.Errorf("%s:%d: a block of kind %q is not known; use conf, diff, mesh, json, sh, console, dockerfile, hcl, text, mermaid or yaml", d.name, b.line, b.kind)
 			}
 		}
 	}

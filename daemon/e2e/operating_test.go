@@ -63,6 +63,9 @@ func (f *fleet) do(s step, token *string) string {
 	var all strings.Builder
 	for _, m := range on {
 		words := strings.Fields(strings.NewReplacer("lb", "n", "TOKEN", *token).Replace(s.command))
+		if strings.HasPrefix(s.command, "keepmesh config push") {
+			words = append(words, "--yes") // the reader agrees
+		}
 		switch {
 		case s.command == "systemctl reload keepmesh":
 			f.signal(m.proc, syscall.SIGHUP)

@@ -5,24 +5,23 @@ import (
 	"testing"
 )
 
-// routerConf is the other side of the recipe's sessions. The test enables the one with lb1 last.
+// routerConf is the other side of the recipe's sessions.
 const routerConf = `router id 10.0.0.1;
 protocol device {}
 protocol bfd {}
 protocol kernel { ipv4 { export all; }; }
 template bgp node { local as 64500; bfd on; ipv4 { import all; export none; }; }
-protocol bgp lb1 from node { disabled; neighbor 10.0.0.11 as 64501; }
+protocol bgp lb1 from node { neighbor 10.0.0.11 as 64501; }
 protocol bgp lb2 from node { neighbor 10.0.0.12 as 64501; }
 protocol bgp lb3 from node { neighbor 10.0.0.13 as 64501; }`
 
 func TestBGP(t *testing.T) {
-	s := threeNodes(t, "lb")
+	s := tutorialSite(t, true)
 	s.add("router", onLAN("10.0.0.1/24"))
 	s.run("router", "echo '"+routerConf+"' >/etc/bird/bird.conf && systemctl start bird")
-	s.formCluster()
 	p := s.open("recipes/bgp.md")
 	p.withAnyHolder()
-	p.follow("Set it up", "Try it")
+	s.losesNothingUnasked(func() { p.follow("Set it up", "Try it") })
 	const listAnnouncers = `birdc show route 192.0.2.10/32 | grep -o '\[lb.' | tr -d '[' | sort`
 	announcers := func(want ...string) {
 		t.Helper()
@@ -33,12 +32,8 @@ func TestBGP(t *testing.T) {
 		p.await("router", "ping -c 1 -W 1 192.0.2.10", " 0% packet loss")
 	}
 
-	// The first node with a session keeps the address, although lb1 has a higher priority.
-	first := p.run("router", listAnnouncers)
-	p.run("router", "birdc enable lb1")
-	p.run("lb1", "keepmesh status --wait 80s")
 	p.raisesNoAlert()
-	announcers(first)
+	announcers(p.holderOf(serviceAddress, "lb1"))
 	p.run("lb1", "keepmesh failover VI_web --to lb1")
 	announcers("lb1")
 

@@ -17,8 +17,8 @@ var engineSettings = map[string]string{
 	"/etc/containers/storage.conf":    "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers/storage\"\ngraphroot = \"/var/lib/containers/storage\"\n",
 }
 
-// newContainerHosts returns the installation page on a pair with podman, the README's file and its
-// service, and the page's command that creates the container.
+// newContainerHosts returns the installation page on a pair with podman, and with the file and the
+// service that the page asks for, and the page's command that creates the container.
 func newContainerHosts(t *testing.T) (p *page, create string) {
 	t.Helper()
 	s := newSite(t)
@@ -28,7 +28,7 @@ func newContainerHosts(t *testing.T) (p *page, create string) {
 		for path, text := range engineSettings {
 			s.write(name, path, text)
 		}
-		s.write(name, keepalivedConf, s.pairConf())
+		s.write(name, keepalivedConf, s.read("../examples/two-nodes.conf"))
 		s.run(name, "systemctl enable --now nginx")
 	}
 	p = s.open("install.md")

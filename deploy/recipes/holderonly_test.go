@@ -37,10 +37,9 @@ func (p *page) onlyCopy(previous string) (holder string) {
 }
 
 func TestServiceRunsOnlyOnTheHolder(t *testing.T) {
-	s := threeNodes(t, "lb")
-	s.formCluster()
+	s := tutorialSite(t, true)
 	p := s.open("recipes/holder-only.md")
-	p.follow("Set it up")
+	s.losesNothingUnasked(func() { p.follow("Set it up") })
 	holder := p.onlyCopy("")
 	backup := p.nodes[(slices.Index(p.nodes, holder)+1)%len(p.nodes)]
 	p.run(backup, "systemctl restart dnsmasq") // as its package does in an upgrade

@@ -81,7 +81,9 @@ func (p *page) perform(name string, x console.Step) {
 		return
 	}
 	var out string
-	if x.IsReadOnly() {
+	if x.Asks() {
+		out = p.pushAtTerminal(name, x)
+	} else if x.IsReadOnly() {
 		p.eventually(name+"# "+x.Command+" to print what the page shows", func() (bool, string) {
 			var err error
 			out, err = p.try(name, x.Command)
@@ -135,7 +137,7 @@ func (p *page) only(sections ...string) {
 	p.steps = slices.DeleteFunc(p.steps, func(x console.Step) bool { return !slices.Contains(sections, x.Section) })
 }
 
-// formCluster does what the recipes assume: the first steps of the tutorial.
+// formCluster joins the nodes without a configuration, for the pages that say that they start so.
 func (s *site) formCluster() {
 	s.t.Helper()
 	token := ""

@@ -28,23 +28,6 @@ var patchedSites = map[string]func(*testing.T) *site{
 	},
 }
 
-// tutorialSite follows the tutorial's steps that build its cluster, on hosts that can reboot.
-func tutorialSite(t *testing.T, hasThirdVote bool) *site {
-	t.Helper()
-	s := newSite(t)
-	s.canReboot = true
-	p := s.withNodes("lb", 2).open("tutorial.md")
-	p.omit("4. Stop the service", "5. Pull the plug")
-	p.follow("1. Install", "2. Join the nodes", "3. Push a configuration")
-	if !hasThirdVote {
-		p.omit(tutorialThirdVote)
-		return s
-	}
-	s.addNode("lb3", onLAN("10.0.0.13/24"))
-	p.follow(tutorialThirdVote)
-	return s
-}
-
 // startPatching starts the script of maintenance.md on all hosts. They have no network, so apt-get only
 // leaves a mark. The script's exit code goes to /root/result, unless the host reboots first.
 func (s *site) startPatching(wait string) {
@@ -141,11 +124,13 @@ func TestPatchAllHostsAtOnce(t *testing.T) {
 func TestAnsiblePatchesInTurn(t *testing.T) {
 	s := tutorialSite(t, true)
 	s.run("lb1", "keepmesh status --wait 1m")
+	for _, name := range s.nodes {
+		s.run(name, "systemctl start dbus.socket dbus") // shutdown needs it, and these minimal hosts do not start it
+	}
 	dir := t.TempDir()
 	s.writeSSH(dir)
-	var out strings.Builder
 	play := s.ansible(dir, "patch.yml")
-	play.Stdout, play.Stderr = &out, &out
+	play.Stdout, play.Stderr = t.Output(), t.Output()
 	s.losesLittle(func() {
 		s.must(play.Start())
 		for range s.nodes {
@@ -155,9 +140,7 @@ func TestAnsiblePatchesInTurn(t *testing.T) {
 			s.run(name, "cat /proc/sys/kernel/random/uuid >/run/boot_id && mount --bind /run/boot_id /proc/sys/kernel/random/boot_id")
 			s.writeSSH(dir)
 		}
-		if err := play.Wait(); err != nil {
-			t.Fatalf("%v\n%s", err, &out)
-		}
+		s.must(play.Wait())
 		s.awaitEndOfMaintenance()
 	})
 }

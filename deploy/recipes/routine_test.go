@@ -7,16 +7,14 @@ import (
 	"time"
 )
 
-// Each task runs on the tutorial's pair, while a client probes the address.
+// Each task runs on the finished tutorial, while a client probes the address.
 func TestRoutineWork(t *testing.T) {
 	const plannedMove = 500 * time.Millisecond
-	s := newSite(t)
-	s.canReboot = true
-	tutorial := s.withNodes("lb", 2).open("tutorial.md")
-	tutorial.follow("1. Install", "2. Join the nodes", "3. Push a configuration")
-	tutorial.steps = nil
+	s := tutorialSite(t, true)
 	p := s.open("maintenance.md")
-	section := func(name string, limit time.Duration) { p.costs(name, limit, func() { p.follow(name) }) }
+	section := func(name string, limit time.Duration) {
+		s.losesNothingUnasked(func() { p.costs(name, limit, func() { p.follow(name) }) })
+	}
 
 	section("Patch and reboot both hosts", plannedMove)
 	section("Rehearse a failover", plannedMove)

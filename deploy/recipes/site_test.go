@@ -44,6 +44,8 @@ type site struct {
 	hosts map[string]*host
 	nodes []string // the hosts that the prompt all# stands for
 
+	accepted string // the plans that the reader has agreed to
+
 	canReboot     bool // hosts that are added keep their files
 	hasKeepalived bool // hosts that are added have keepalived's unit and configuration directory
 }
@@ -262,6 +264,18 @@ func (s *site) holds(address, name string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 	defer cancel()
 	s.must(s.WaitHolders(ctx, netip.MustParseAddr(address), name))
+}
+
+// holderOf waits until one host other than previous holds an address, and returns its name.
+func (s *site) holderOf(address, previous string) (name string) {
+	s.t.Helper()
+	s.eventually("a new holder of "+address, func() (bool, string) {
+		names, err := s.Holders(netip.MustParseAddr(address))
+		s.must(err)
+		name = strings.Join(names, " ")
+		return len(names) == 1 && name != previous, name
+	})
+	return name
 }
 
 // powerOff cuts a host's cables and then ends all of its processes.

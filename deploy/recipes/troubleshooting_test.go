@@ -1,13 +1,13 @@
 package recipes
 
-import "testing"
+import (
+	"regexp"
+	"testing"
+)
 
 // TestTroubleshooting causes each symptom on the tutorial's cluster of three, and follows its section.
 func TestTroubleshooting(t *testing.T) {
-	s := threeNodes(t, "lb")
-	tutorial := s.open("tutorial.md")
-	tutorial.omit("4. Stop the service", "5. Pull the plug")
-	tutorial.follow("1. Install", "2. Join the nodes", "3. Push a configuration", tutorialThirdVote)
+	s := tutorialSite(t, true)
 	p := s.open("troubleshooting.md")
 	onAll := func(command string) {
 		for _, name := range s.nodes {
@@ -28,8 +28,11 @@ func TestTroubleshooting(t *testing.T) {
 	s.run("lb1", "systemctl start nginx")
 	p.follow("The address keeps moving")
 
+	advisedCheck := regexp.MustCompile("`([^`]*ss -H[^`]*)`").FindStringSubmatch(p.text)[1]
+	s.run("lb3", advisedCheck+" && systemctl stop nginx && ! ("+advisedCheck+") && systemctl start nginx && keepmesh status --wait 1m")
+
 	s.run("lb1", "grep -v failover_speed keepalived.conf >slow.conf && keepmesh config push --yes --now slow.conf")
-	p.follow("A failover is slow")
+	s.losesNothingUnasked(func() { p.follow("A failover is slow") })
 
 	s.run("lb2", "systemctl stop keepmesh")
 	s.run("lb3", "systemctl stop keepmesh")

@@ -141,22 +141,19 @@ func TestSeedListAndFencedCloud(t *testing.T) {
 }
 
 func TestPush(t *testing.T) {
-	s := threeNodes(t, "lb")
-	s.formCluster()
-	for _, name := range s.nodes {
-		s.run(name, "hostname >/var/www/html/index.html && systemctl start nginx")
-	}
-	p := s.open("push.md")
-	p.follow("Push a file")
-	holder := s.server(serviceAddress, "")
-	p.follow("Change it")
-	s.holds("10.0.0.101", holder)
-	p.failsNext = "keepmesh config push --yes typo.conf"
-	p.follow("Undo a change")
-	s.holds(serviceAddress, holder)
-	s.run(holder, "! ip -o address | grep 10.0.0.101")
-	p.follow("Push from CI")
-	s.holds("10.0.0.101", holder)
+	s := tutorialSite(t, true)
+	s.losesNothingUnasked(func() {
+		p := s.open("push.md")
+		p.follow("Push a file")
+		s.holds("10.0.0.101", "lb1")
+		p.failsNext = "keepmesh config push typo.conf"
+		p.follow("Undo a change")
+		s.run("lb1", "! ip -o address | grep 10.0.0.101")
+		findsNoDrift := p.steps[len(p.steps)-1].Command
+		s.run("lb1", "! ("+findsNoDrift+")")
+		p.follow("Push from CI")
+		s.holds("10.0.0.101", "lb1")
+	})
 }
 
 func TestOneFileForEveryNode(t *testing.T) {

@@ -115,6 +115,9 @@ func followRecipe(t *testing.T, page, clientPort, address string) {
 
 func (f *farm) perform(h *lab.Host, step console.Step) {
 	f.t.Helper()
+	if step.Asks() {
+		step.Command += " --yes" // the reader agrees
+	}
 	var out string
 	try := func() bool {
 		r, err := h.Run(deadline(f.t), "sh", "-c", step.Command)
