@@ -87,7 +87,9 @@ func (l *lan) hear(host netip.Addr) {
 	}
 	l.heard = slices.DeleteFunc(l.heard, func(a netip.Addr) bool { return a == host })
 	if len(l.heard) == heardHosts {
-		l.heard = slices.Delete(l.heard, 0, 1)
+		// Hosts that never reply must not displace one that does.
+		oldest := max(slices.IndexFunc(l.heard, func(a netip.Addr) bool { return !l.peek(a).repliedSince(0) }), 0)
+		l.heard = slices.Delete(l.heard, oldest, oldest+1)
 	}
 	l.heard = append(l.heard, host)
 }
