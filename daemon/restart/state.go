@@ -110,6 +110,18 @@ type VRRP struct {
 	BFD       []bfd.Saved         `json:"bfd,omitempty"`
 	Sysctls   []netif.SavedSysctl `json:"sysctls,omitempty"`
 	Links     []Link              `json:"links,omitempty"` // those with interface_up_down_delays
+	// Duplicates are the open address conflicts. Earlier readers ignore them.
+	Duplicates []Duplicate `json:"duplicates,omitempty"`
+}
+
+// Duplicate is a host that has claimed an address of a master, and still replies to probes for it.
+type Duplicate struct {
+	Instance string       `json:"instance"`
+	Dev      string       `json:"dev"`
+	Address  netip.Addr   `json:"address"`
+	MAC      [6]byte      `json:"mac"`
+	Began    vrrp.Instant `json:"began"`   // its first claim
+	Replied  vrrp.Instant `json:"replied"` // its last reply
 }
 
 // Link is the state of an interface as it counts, which a delay keeps behind the kernel's.

@@ -117,6 +117,7 @@ func (p *process) resume() {
 	}
 	p.votes.update(&p.cfg)
 	p.speaker.Resume()
+	p.inheritDuplicates(state.Duplicates)
 	p.gates.update(&p.cfg, p.instances, p.planner)
 }
 

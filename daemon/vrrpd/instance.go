@@ -5,9 +5,11 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/daemon/vrrpd/internal/defence"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 )
 
 // instance is the process's state for one VRRP instance, apart from the Router's.
@@ -40,15 +42,10 @@ type instance struct {
 	leased vrrp.Instant   // end of the lease; 0: it needs none
 	awaits addressesByDev // addresses that a reload has added, until the lease covers them
 
-	claimedBy      netif.MAC    // the last host that announced one of its addresses
-	claimedAt      vrrp.Instant // when the last claim arrived that did not have to wait for the gap
-	gainedAt       vrrp.Instant // when it last gained addresses, by a takeover or a reload; 0: never
-	conflictAt     vrrp.Instant // when the last conflicting announcement arrived
-	conflict       *conflict    // nil once the conflict has ended
-	answered       int          // answers since the conflict began; see also expectPreviousHolder
-	acceptsLocalOn string       // the interface on which hearOwner has set accept_local
-	defendedAt     vrrp.Instant // when a burst of conflicts was last answered
-	extraAt        vrrp.Instant // when garp_extra_if is due next
+	defence        defence.Machine
+	claimants      map[defence.MAC]*lanprobe.Claimant // the probes that defence has started
+	acceptsLocalOn []string                           // the interfaces on which hearOwner has set accept_local
+	extraAt        vrrp.Instant                       // when garp_extra_if is due next
 	repairs        repairs
 	disruption     disruption
 }
@@ -64,6 +61,7 @@ func (i *instance) configure(cfg vrrp.InstanceConfig, set *settings.Instance) {
 		i.vips = append(i.vips, a.Prefix.Addr())
 		i.byIf.add(a.Dev, a.Prefix.Addr())
 	}
+	i.defence.Retain(i.ownsOn)
 }
 
 // owner describes the instance to the planner: what it has in the kernel as master.
@@ -86,6 +84,16 @@ func (i *instance) silentFirst() bool {
 
 // owns reports whether the address is one of the instance's.
 func (i *instance) owns(a netip.Addr) bool { return slices.Contains(i.vips, a) }
+
+// ownsOn reports whether the instance has the address on that interface.
+func (i *instance) ownsOn(a defence.Address) bool {
+	for _, on := range i.byIf {
+		if on.dev == a.Dev && slices.Contains(on.vips, a.IP) {
+			return true
+		}
+	}
+	return false
+}
 
 // withoutAwaited leaves out the addresses that another node may still hold.
 func (i *instance) withoutAwaited(planner *plan.Planner, at addressesByDev) addressesByDev {

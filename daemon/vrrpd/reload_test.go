@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/settings"
-	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/daemon/vrrpd/internal/defence"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
@@ -16,9 +16,11 @@ func TestReloadThatAddsAnAddressExpectsItsPreviousHolder(t *testing.T) {
 	i := &instance{holding: true, settings: &settings.Instance{}}
 	i.silenced, i.leases, i.leased = true, true, 1 // an expired lease, so that nothing is sent
 	p.instances, p.planner = []*instance{i}, plan.New()
-	began := speaker.Now()
-	p.gain([]gain{{of: i, announce: addressesByDev{{"eth0", []netip.Addr{netip.MustParseAddr("10.0.0.100")}}}}})
-	if !p.isPreviousHolder(began, i, netif.Claim{MAC: netif.MAC{2, 5: 2}}) {
-		t.Error("a member's claim counts as a conflict")
+	began, address := speaker.Now(), defence.Address{Dev: "eth0", IP: netip.MustParseAddr("10.0.0.100")}
+	p.gain([]gain{{of: i, announce: addressesByDev{{address.Dev, []netip.Addr{address.IP}}}}})
+	i.defence.Claimed(began, &defence.Claim{Address: address, MAC: defence.MAC{2, 5: 2}, IsMember: true})
+	actions := i.defence.Due(i.defence.Deadline(), defence.Adverts{})
+	if len(actions) != 1 || actions[0].Kind != defence.Answer {
+		t.Errorf("a member's claim causes %v, want only an answer", actions)
 	}
 }

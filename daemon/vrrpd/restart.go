@@ -63,6 +63,7 @@ func (p *process) save() *restart.VRRP {
 		Speaker: p.speaker.HandOver(), Standing: (*restart.Standing)(p.standing), BFD: p.bfd.set.Save(), Sysctls: p.kernel.sysctls.Save(),
 	}
 	state.Links = p.saveDelays()
+	state.Duplicates = p.saveDuplicates()
 	if p.wire != nil {
 		state.PeerLink = &ipc.Wire{Boot: p.wire.Boot, Self: p.wire.Self, SelfName: p.wire.SelfName, Binds: p.wire.Binds}
 		for _, peer := range p.peers {

@@ -75,13 +75,14 @@ func TestCoresArePure(t *testing.T) {
 	}
 }
 
-// A package that the import table restricts to the standard library is a core.
+// A package that the import table restricts to the standard library is a core. It may also be internal to
+// its process, so that its import path is no promise.
 func TestCoresAreInOnePlace(t *testing.T) {
 	t.Chdir(root)
 	const providerInterface = "daemon/control/cloud/provider" // types only
 	for pkg, r := range rules {
 		isCore := within(pkg, "daemon") && slices.Contains(r.may, "stdlib") && pkg != providerInterface
-		if isCore && path.Dir(pkg) != "daemon/core" {
+		if isCore && path.Dir(pkg) != "daemon/core" && path.Base(path.Dir(pkg)) != "internal" {
 			t.Errorf("%s is pure: move it to daemon/core/%s", pkg, path.Base(pkg))
 		}
 	}
