@@ -56,6 +56,11 @@ func (s *lanService) report(n *status.Node) {
 	if m := s.p.mesh(); m != nil {
 		m.scanner.Report(n, time.Now())
 		n.Alarms = append(n.Alarms, m.mtu.Alarms()...)
+		return
+	}
+	// Without a mesh nothing scans the LAN, so only the hosts that have claimed an address are known.
+	for _, d := range s.p.snapshots.Latest().Duplicates {
+		n.Strangers = append(n.Strangers, status.Stranger{Address: d.Address.String(), MAC: d.MAC, Instance: d.Instance, First: d.First, Last: d.Last})
 	}
 }
 

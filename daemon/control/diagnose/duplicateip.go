@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -72,6 +73,9 @@ func (r *router) duplicateIPs(in *Input) []status.Stranger {
 		if x.Node != "" && (x.Last.Before(r.since) || r.heldAt(x.Node, x.Last, in.Now)) {
 			continue // a member that held it then
 		}
+		if r.mayBeMoving(&x, in) {
+			continue
+		}
 		at := slices.IndexFunc(out, func(o status.Stranger) bool { return o.Address == x.Address && o.MAC == x.MAC })
 		if at < 0 {
 			out = append(out, x)
@@ -86,6 +90,22 @@ func (r *router) duplicateIPs(in *Input) []status.Stranger {
 		return nil
 	}
 	return out
+}
+
+// mayBeMoving reports whether a change of the configuration, which the nodes apply at different times, may
+// explain a sighting of a reachable member.
+func (r *router) mayBeMoving(x *status.Stranger, in *Input) bool {
+	member := &in.Self
+	if at := slices.IndexFunc(in.Others, func(n status.Node) bool { return n.Name == x.Node }); at >= 0 {
+		member = &in.Others[at]
+	}
+	if x.Twice || x.Node == "" || member.Name != x.Node || !member.Live {
+		return false
+	}
+	holdsNow := slices.ContainsFunc(member.Instances, func(i ipc.InstanceStatus) bool { return i.IsMaster() && i.Place(x.Address) >= 0 })
+	isHeldHere := slices.ContainsFunc(r.holding(), func(v *view) bool { return v.inst.Place(x.Address) >= 0 })
+	isObserverLate := holdsNow && !isHeldHere
+	return isObserverLate || x.Last.Sub(x.First) < status.LateMoveTime
 }
 
 // mayBeUnknownHolder reports whether all sightings are of one machine that cannot be told from an
@@ -141,9 +161,15 @@ func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *route
 	if i.Owner == "" {
 		verb, holder = "answers", "held by no node"
 	}
-	fix := "Find the machine in the switch's MAC table and remove the address from it"
+	fix := "Find the machine in the switch's MAC table"
+	if in.Cluster == "" && r.self != nil { // no member can say whether it is a second master
+		fix = "If it is another router of " + i.Name + ", the adverts are filtered, so allow " + in.advertTransport(r.self) +
+			" in the firewalls of both hosts. Otherwise find the machine in the switch's MAC table"
+	}
 	if in.hasDirectServers(i.Name, x.Address) {
-		fix = "Find the machine in the switch's MAC table. " + hideAddressFix(x.Address)
+		fix += ". " + hideAddressFix(x.Address)
+	} else {
+		fix += " and remove the address from it"
 	}
 	if in.IsOutside {
 		fix = "That may be the real holder, because " + in.Self.Name + " is outside its cluster"

@@ -92,3 +92,38 @@ func TestMemberThatHasReleasedIsNoDuplicateIP(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberThatAppliesAPushLateIsNoDuplicateIP(t *testing.T) {
+	for lasted, want := range map[time.Duration]int{5 * time.Second: 0, status.LateMoveTime: 1} {
+		in := three()
+		in.Others[1].Instances[0].Since = now.Add(-time.Hour)
+		first := now.Add(-10 * time.Second)
+		in.Others[1].Strangers = []status.Stranger{{Address: "10.0.0.100", MAC: "02:00:00:00:00:02", Node: "lb2", Instance: "VI_1", First: first, Last: first.Add(lasted)}}
+		if got := Assemble(in).Instances[0].Strangers; len(got) != want {
+			t.Errorf("it has replied for %s: %+v", lasted, got)
+		}
+	}
+}
+
+// lb2 has not applied the push that moved 10.0.0.101 from VI_1 to an instance of lb3.
+func TestNewHolderIsNoDuplicateIPForALateObserver(t *testing.T) {
+	in := three()
+	in.Self.Instances[0].VIPs = []string{"10.0.0.100/24", "10.0.0.101/24"}
+	moved := inst("MASTER", 150, "10.0.0.3")
+	moved.Name, moved.VRID, moved.VIPs = "VI_2", 52, []string{"10.0.0.101/24"}
+	in.Others[0].Live, in.Others[0].Instances = true, append(in.Others[0].Instances, moved)
+	in.Others[1].Instances[0].Since = now.Add(-time.Hour)
+	in.Self.Strangers = []status.Stranger{{Address: "10.0.0.101", MAC: "02:00:00:00:00:03", Node: in.Others[0].Name, Instance: "VI_1", First: now.Add(-time.Minute), Last: now}}
+	says(t, in, "!Duplicate IP")
+}
+
+func TestDuplicateIPWithoutAClusterNamesBothCauses(t *testing.T) {
+	in := Input{Self: node("lb1", "", true, inst("MASTER", 150, "10.0.0.1")), Now: now}
+	in.Self.Strangers = []status.Stranger{{Instance: "VI_1", Address: "10.0.0.100", MAC: "02:00:00:00:00:66", First: now.Add(-time.Minute), Last: now}}
+	says(t, in, "Duplicate IP: 02:00:00:00:00:66", "allow VRRP (protocol 112)", "remove the address from it")
+	if s := Assemble(in); s.Code() != 2 {
+		t.Errorf("the check exits with %d", s.Code())
+	}
+	in.VirtualServers = []status.VirtualServer{{Services: []string{"tcp 10.0.0.100:80"}, Instances: []string{"VI_1"}, RealServers: []status.RealServer{{Method: "DR"}}}}
+	says(t, in, "allow VRRP (protocol 112)", "arp_ignore=1")
+}

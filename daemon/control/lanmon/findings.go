@@ -18,31 +18,51 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// addDuplicate records or refreshes a duplicate IP. A new one may also be an event.
+// addDuplicate records or refreshes a duplicate IP. A new one may also be an event. That of a member waits
+// until a late push no longer explains it.
 func (s *Scanner) addDuplicate(g *segment, a netip.Addr, who lan.Duplicate, h *holderState, first time.Time) {
 	now, view := time.Now(), s.gossip.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k := findingKey{g.dev, a.String(), who.MAC.String()}
-	if x := s.duplicates[k]; x != nil {
-		x.Last, x.Node, x.Twice = now, s.memberByMAC[who.MAC], who.Twice
+	k, member := findingKey{g.dev, a.String(), who.MAC.String()}, s.memberByMAC[who.MAC]
+	x, isKnown := s.duplicates[k]
+	if !isKnown {
+		x = &status.Stranger{Address: k.address, Instance: g.instanceOf[a], First: first, MAC: k.mac}
+		s.duplicates[k] = x
+	}
+	x.Last, x.Node, x.Twice = now, member, who.Twice
+	if isKnown && !s.unreported[k] {
 		return
 	}
-	s.duplicates[k] = &status.Stranger{
-		Address: k.address, Instance: g.instanceOf[a], First: first, Last: now,
-		MAC: k.mac, Node: s.memberByMAC[who.MAC], Twice: who.Twice,
-	}
-	member := s.memberByMAC[who.MAC]
+	delete(s.unreported, k)
 	mayBeMember := member != "" || who.MAC == h.virtual || len(s.memberByMAC) == 0
 	if mayBeMember && !h.here && !h.holder.IsValid() {
 		return // it is the only holder, and its adverts do not arrive
 	}
 	isLost := func(n mesh.Node) bool { return n.Name == member && (n.Status == mesh.Suspect || n.Status == mesh.Dead) }
 	code, host := reasoncode.DuplicateIP, "duplicate IP: "+k.mac
-	if !who.Twice && slices.ContainsFunc(view.Nodes, isLost) {
+	switch {
+	case who.Twice:
+	case slices.ContainsFunc(view.Nodes, isLost):
 		code, host = reasoncode.TwoHolders, "two holders: "+member
+	case member != "" && now.Sub(x.First) < status.LateMoveTime:
+		s.unreported[k] = true
+		return
 	}
 	s.proc.Event(code, g.instanceOf[a], fmt.Sprintf("%s also answers for %s on %s", host, k.address, g.dev))
+}
+
+// sharedWithMembers returns the addresses for which a member is recorded as a duplicate.
+func (s *Scanner) sharedWithMembers() map[lan.Target]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := map[lan.Target]bool{}
+	for k, x := range s.duplicates {
+		if x.Node != "" {
+			out[lan.Target{Dev: k.dev, Addr: netip.MustParseAddr(k.address)}] = true
+		}
+	}
+	return out
 }
 
 // forgetExpected drops the findings about hosts that have replied and are no longer unexpected, such as a
@@ -113,6 +133,7 @@ func (s *Scanner) expire(now time.Time) {
 	for _, list := range []map[findingKey]*status.Stranger{s.duplicates, s.unreachable} {
 		maps.DeleteFunc(list, func(_ findingKey, x *status.Stranger) bool { return now.Sub(x.Last) > s.retention })
 	}
+	maps.DeleteFunc(s.unreported, func(k findingKey, _ bool) bool { return s.duplicates[k] == nil })
 	maps.DeleteFunc(s.hosts, func(_ netif.MAC, h hostKind) bool { return now.Sub(h.tested) > proxyKnownFor })
 }
 

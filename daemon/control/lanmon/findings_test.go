@@ -48,13 +48,14 @@ func TestDuplicatesExpire(t *testing.T) {
 	}
 }
 
-// An address may go away with a push that is rolled back.
+// An address may go away with a push that is rolled back, or move to another instance.
 func TestFindingsOfARemovedAddressAreDropped(t *testing.T) {
 	l, now := NewScanner(nil, nil, nil, true, nil), time.Now()
-	for _, a := range []string{"10.0.0.100", "10.0.0.102"} {
-		l.unreachable[findingKey{dev: "eth0", address: a}] = &status.Stranger{Address: a, Last: now}
+	for _, a := range []string{"10.0.0.100", "10.0.0.101", "10.0.0.102"} {
+		l.unreachable[findingKey{dev: "eth0", address: a}] = &status.Stranger{Address: a, Instance: "VI_1", Last: now}
 	}
-	l.setSegments(map[string]*segment{"eth0": {instanceOf: map[netip.Addr]string{netip.MustParseAddr("10.0.0.100"): "VI_1"}}})
+	instanceOf := map[netip.Addr]string{netip.MustParseAddr("10.0.0.100"): "VI_1", netip.MustParseAddr("10.0.0.101"): "VI_2"}
+	l.setSegments(map[string]*segment{"eth0": {instanceOf: instanceOf}})
 	var n status.Node
 	if l.Report(&n, now); len(n.Mute) != 1 || n.Mute[0].Address != "10.0.0.100" {
 		t.Errorf("%+v", n.Mute)
@@ -189,5 +190,43 @@ func TestVirtualMACIsAnotherHostsWhileNoHolderIsHeard(t *testing.T) {
 		if got := s.isOwnReply(&holderState{here: holds, virtual: virtual}, virtual); got != holds {
 			t.Errorf("this node holds: %t; got %t", holds, got)
 		}
+	}
+}
+
+// A member that applies a push late replies for a few seconds.
+func TestMemberIsADuplicateOnlyIfItLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		vip, member := netip.MustParseAddr("10.0.0.100"), netif.MAC{2, 5: 3}
+		g := &segment{dev: "eth0", instanceOf: map[netip.Addr]string{vip: "VI_1"}}
+		p := new(fakeProcess)
+		s := NewScanner(p, lostPeer{}, nil, true, nil)
+		s.memberByMAC[member] = "lb3"
+		for n, want := range []int{0, 0, 1, 1} {
+			s.addDuplicate(g, vip, lan.Duplicate{MAC: member}, &holderState{here: true}, time.Now())
+			if p.events != want {
+				t.Errorf("seen %d times: %d events, want %d", n+1, p.events, want)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+func (lostPeer) Size() int { return 2 }
+
+// Among many addresses, the finding would otherwise outlast the member's release by a whole round.
+func TestFindingAboutAMemberIsProbedFirst(t *testing.T) {
+	p := &fakeProcess{snap: ipc.Snapshot{Instances: []ipc.InstanceStatus{{Name: "VI_1", State: string(ipc.Master)}}}}
+	s := &portScan{Scanner: NewScanner(p, lostPeer{}, lan.NewClient(nil, p.LastSnapshot, nil), true, nil), addresses: map[lan.Target]*addressState{}}
+	g := &segment{dev: "eth0", instanceOf: map[netip.Addr]string{}}
+	for n := range 20 {
+		a := netip.AddrFrom4([4]byte{10, 0, 0, byte(100 + n)})
+		g.vips, g.instanceOf[a] = append(g.vips, a), "VI_1"
+	}
+	shared, member := g.vips[7], netif.MAC{2, 5: 3}
+	s.memberByMAC[member] = "lb3"
+	s.addDuplicate(g, shared, lan.Duplicate{MAC: member}, &holderState{here: true}, time.Now())
+	s.state(g, shared).probed = time.Now().Add(-probeEvery)
+	if _, got := s.next(&p.snap, []*segment{g}); got != shared {
+		t.Errorf("%s is probed next, want %s", got, shared)
 	}
 }

@@ -127,9 +127,11 @@ func (s *portScan) controls(g *segment, on lan.LAN, suspect netip.Addr) (list []
 }
 
 // next picks the address to probe: one with an inconclusive result, on every other turn one with a
-// finding, and otherwise the one that has waited longest. A nil segment means that nothing is due.
+// finding, and otherwise the one that has waited longest. A finding about a member goes first, because it
+// is usually left over from a move. A nil segment means that nothing is due.
 func (s *portScan) next(snap *ipc.Snapshot, segments []*segment) (*segment, netip.Addr) {
 	holders, suspects := holdersIn(snap), s.suspects()
+	shared := s.sharedWithMembers()
 	var best struct {
 		segment *segment
 		addr    netip.Addr
@@ -147,9 +149,11 @@ func (s *portScan) next(snap *ipc.Snapshot, segments []*segment) (*segment, neti
 			x, rank := s.state(g, a), 0
 			switch {
 			case x.followUp:
-				rank = 3
+				rank = 4
 			case time.Since(x.probed) < probeEvery:
 				continue
+			case s.turn%2 == 0 && shared[lan.Target{Dev: g.dev, Addr: a}]:
+				rank = 3
 			case s.turn%2 == 0 && suspects[g.instanceOf[a]]:
 				rank = 2
 			case x.holder != h: // it has moved, or is new

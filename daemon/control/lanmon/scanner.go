@@ -36,6 +36,7 @@ type Scanner struct {
 	segments    map[string]*segment // by interface
 	retention   time.Duration       // how long a finding lasts after it was last confirmed
 	duplicates  map[findingKey]*status.Stranger
+	unreported  map[findingKey]bool             // the duplicates whose event is still due
 	unreachable map[findingKey]*status.Stranger // addresses that do not reply although their holder is heard
 	localMACs   map[netif.MAC]bool              // of all interfaces of this host
 	lanMACs     []string                        // of this host, on the LANs of its instances
@@ -69,6 +70,7 @@ func NewScanner(p Process, gossip Gossip, client *lan.Client, singlePath bool, l
 		proc: p, gossip: gossip, lan: client, log: log, singlePath: singlePath,
 		moved:       bell.New(),
 		duplicates:  map[findingKey]*status.Stranger{},
+		unreported:  map[findingKey]bool{},
 		unreachable: map[findingKey]*status.Stranger{},
 		memberByMAC: map[netif.MAC]string{},
 		hosts:       map[netif.MAC]hostKind{},
@@ -147,7 +149,7 @@ func (s *Scanner) segmentsOn(port string) (list []*segment) {
 }
 
 // setSegments installs new segments and drops the findings for addresses that are no longer
-// configured. A finding lasts a little over two scan rounds, since one reply may be lost.
+// in their instance. A finding lasts a little over two scan rounds, since one reply may be lost.
 func (s *Scanner) setSegments(segments map[string]*segment) {
 	round, addresses := refreshInterval, map[string]int{}
 	for _, g := range segments {
@@ -159,9 +161,9 @@ func (s *Scanner) setSegments(segments map[string]*segment) {
 	s.segments = segments
 	s.retention = 2*round + round/4
 	for _, list := range []map[findingKey]*status.Stranger{s.duplicates, s.unreachable} {
-		maps.DeleteFunc(list, func(k findingKey, _ *status.Stranger) bool {
+		maps.DeleteFunc(list, func(k findingKey, x *status.Stranger) bool {
 			g, a := segments[k.dev], netip.MustParseAddr(k.address)
-			return g == nil || g.instanceOf[a] == ""
+			return g == nil || g.instanceOf[a] != x.Instance
 		})
 	}
 }
