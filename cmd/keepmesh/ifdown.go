@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +18,7 @@ import (
 // ifdownTimeout is below the time after which the hook kills the command.
 const ifdownTimeout = 1500 * time.Millisecond
 
-// ifdownCommand is what the package's hook in /etc/network/if-down.d runs.
+// ifdownCommand is what the packages' hooks for ifupdown and NetworkManager run.
 func ifdownCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ifdown INTERFACE", Short: "Hand over the addresses of an interface that is about to go down", Args: cobra.ExactArgs(1), Hidden: true,
@@ -28,7 +29,8 @@ func ifdownCommand() *cobra.Command {
 				return nil
 			}
 			usual, _ := cmd.Flags().GetString("run-dir")
-			return announceIfdown(cmd.Context(), node.RunDirsIn(usual), args[0])
+			down := client.Ifdown{Interface: args[0], RemovesAddresses: removesAddresses(os.Getenv("METHOD"))}
+			return announceIfdown(cmd.Context(), node.RunDirsIn(usual), down)
 		},
 	}
 	runDirFlag(cmd)
@@ -41,15 +43,21 @@ func isUp(name string) bool {
 	return err == nil && dev.Flags&net.FlagUp != 0
 }
 
+// removesAddresses reports whether ifdown removes the addresses of an interface that has this method in
+// /etc/network/interfaces. It is empty if no hook has called the command.
+func removesAddresses(method string) bool {
+	return method != "" && method != "manual" && method != "loopback"
+}
+
 // announceIfdown notifies the daemons that run in the directories.
-func announceIfdown(ctx context.Context, runDirs []string, dev string) error {
+func announceIfdown(ctx context.Context, runDirs []string, down client.Ifdown) error {
 	ctx, cancel := context.WithTimeout(ctx, ifdownTimeout)
 	defer cancel()
 	return errors.Join(host.Parallel(runDirs, func(dir string) error {
-		err := client.New(dir).Escaping().BeforeIfdown(ctx, client.Ifdown{Interface: dev})
+		err := client.New(dir).Escaping().BeforeIfdown(ctx, down)
 		if err == nil || errors.Is(err, client.ErrNoDaemon) {
 			return nil
 		}
-		return fmt.Errorf("the addresses on %s were not handed over, so a backup waits for its timer: %w", dev, err)
+		return fmt.Errorf("the addresses on %s were not handed over, so a backup waits for its timer: %w", down.Interface, err)
 	})...)
 }

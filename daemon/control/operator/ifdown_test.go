@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
@@ -16,7 +15,7 @@ import (
 func (n *node) ifdown(dev string) {
 	n.w.t.Helper()
 	began := time.Now()
-	if err := n.op.beforeIfdown(context.Background(), dev); err != nil || time.Since(began) > ifdownTime {
+	if err := n.op.beforeIfdown(context.Background(), &client.Ifdown{Interface: dev}); err != nil || time.Since(began) > ifdownTime {
 		n.w.t.Errorf("ifdown %s took %s: %v", dev, time.Since(began), err)
 	}
 }
@@ -54,14 +53,46 @@ func TestIfdownOverrideEndsWhenTheLinkIsDown(t *testing.T) {
 	})
 }
 
-func TestIfdownKeepsWhatNoMemberCanTake(t *testing.T) {
-	for how, stopped := range map[string]bool{"died": false, "stopped": true} {
+// The member may still be a backup, if ifdown has taken the cluster's interface down first.
+func TestIfdownResignsIfNoMemberReplies(t *testing.T) {
+	for how, stopped := range map[string]bool{"is silent": false, "has stopped": true} {
 		play(t, []int{200, 100}, func(w *world) {
 			w.change(func() { w.node("lb2").off, w.node("lb2").stopped = true, stopped })
 			lb1 := w.node("lb1")
 			lb1.ifdown("eth0")
-			if snap, _ := lb1.last(); !holds(&snap, "VI_1") || lb1.applied != (host.Override{}) {
-				t.Errorf("the backup has %s, and the holder has given way: %s", how, w.summary())
+			if snap, _ := lb1.last(); holds(&snap, "VI_1") {
+				t.Errorf("the backup %s, and the holder has not resigned: %s", how, w.summary())
+			}
+		})
+	}
+}
+
+func TestIfdownKeepsWhatNoMemberCanTake(t *testing.T) {
+	play(t, []int{200, 100}, func(w *world) {
+		w.change(func() { w.node("lb2").trackers = []vrrp.Contribution{{ID: "link:eth0", Fault: true}} })
+		w.calm()
+		w.node("lb1").ifdown("eth0")
+		w.shows("after ifdown", "lb1 MASTER 200, lb2 FAULT 100")
+	})
+}
+
+func TestIfdownLeavesASilentMemberToItsFailoverSpeed(t *testing.T) {
+	for _, c := range []struct {
+		held    ipc.InstanceStatus
+		resigns bool
+	}{
+		{ipc.InstanceStatus{Speed: "quick"}, false},
+		{ipc.InstanceStatus{Speed: "0.1", TermMS: 80}, false},
+		{ipc.InstanceStatus{Speed: "auto", TermMS: 400}, false},
+		{ipc.InstanceStatus{Speed: "auto", TermMS: 3000, ByTimer: true}, true},
+		{ipc.InstanceStatus{Speed: "vrrp", TermMS: 3000, ByTimer: true}, true},
+	} {
+		play(t, []int{200, 100}, func(w *world) {
+			w.change(func() { w.node("lb2").off = true })
+			c.held.Name = "VI_1"
+			names, _ := w.node("lb1").op.replaceable(context.Background(), &ipc.Snapshot{Instances: []ipc.InstanceStatus{c.held}}, []string{"VI_1"})
+			if resigns := len(names) > 0; resigns != c.resigns {
+				t.Errorf("failover_speed %s with a lease of %d ms: resigns: %t", c.held.Speed, c.held.TermMS, resigns)
 			}
 		})
 	}
@@ -119,7 +150,23 @@ func TestIfdownSelectsTheInterfacesInstancesAndTheirGroups(t *testing.T) {
 		Groups: []ipc.GroupStatus{{Members: []string{"adverts", "grouped"}}, {Members: []string{"elsewhere"}}},
 	}
 	want := []string{"address", "adverts", "grouped", "vmac"}
-	if got := withSyncGroups(snap, heldOn(snap, "eth0")); !slices.Equal(got, want) {
+	if got := withSyncGroups(snap, endangeredBy(snap, &client.Ifdown{Interface: "eth0"})); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestIfdownLeavesInstancesAloneThatWouldNotFault(t *testing.T) {
+	const master = string(ipc.Master)
+	snap := &ipc.Snapshot{
+		Instances: []ipc.InstanceStatus{
+			{Name: "no_track", Interface: "eth1", Devs: []string{"eth0"}, State: master},
+			{Name: "dont_track_primary", Interface: "eth0", State: master},
+		},
+		Untracked: map[string]ipc.Untracked{"eth0": {Senders: []string{"dont_track_primary"}, Others: []string{"no_track"}}},
+	}
+	for removes, want := range map[bool][]string{false: nil, true: {"dont_track_primary"}} {
+		if got := endangeredBy(snap, &client.Ifdown{Interface: "eth0", RemovesAddresses: removes}); !slices.Equal(got, want) {
+			t.Errorf("ifdown removes the addresses: %t: got %q, want %q", removes, got, want)
+		}
 	}
 }
