@@ -117,7 +117,8 @@ func (r release) build(tool string) error {
 const (
 	ifdownHook = "/etc/network/if-down.d/keepmesh"
 	// ifupdown2 runs that one only after it has taken the link down.
-	ifupdown2Hook = "/etc/network/if-pre-down.d/keepmesh"
+	ifupdown2Hook      = "/etc/network/if-pre-down.d/keepmesh"
+	networkManagerHook = "/usr/lib/NetworkManager/dispatcher.d/pre-down.d/keepmesh"
 )
 
 // formatOf has the repository's files that only one format installs.
@@ -146,6 +147,7 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		{"deploy/needrestart/keepmesh.conf", "/etc/needrestart/conf.d/", ""},
 		{"deploy/ifupdown/keepmesh", ifdownHook, ""},
 		{"deploy/ifupdown/keepmesh", ifupdown2Hook, ""},
+		{"deploy/networkmanager/keepmesh", networkManagerHook, ""},
 		{"README.md", docs + "/", ""},
 		{"CHANGELOG.md", docs + "/", ""},
 		{"docs", docs, ".md"},

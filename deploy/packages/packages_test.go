@@ -129,6 +129,7 @@ func installed(zsh string) map[string]int64 {
 		"/usr/lib/systemd/system/keepmesh-exclusive.service":                 0o644,
 		keepalivedDropIns + "/yield-to-keepmesh.conf":                        0o644,
 		"/usr/libexec/keepmesh-keepalived-may-start":                         0o755,
+		networkManagerHook:                                                   0o755,
 		"/usr/share/dbus-1/system.d/keepmesh.conf":                           0o644,
 		"/usr/share/bash-completion/completions/keepmesh":                    0o644,
 		"/usr/share/doc/keepmesh/examples/two-nodes.conf":                    0o644,
