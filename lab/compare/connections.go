@@ -32,6 +32,10 @@ type Connections struct {
 	LostFromBefore int `json:"lost_from_before"`
 	// LostOnHolder were accepted by the node that holds the address in the end.
 	LostOnHolder int `json:"lost_on_holder"`
+	// Broken counts the breaks of a busy connection, which is opened again each time. BrokenLater are those after
+	// exchangeTime. Only the event with two masters has such a connection.
+	Broken      int `json:"broken,omitempty"`
+	BrokenLater int `json:"broken_later,omitempty"`
 }
 
 func (c Connections) halfOpen() int { return c.Hanging + c.Orphaned }

@@ -21,6 +21,7 @@ type Event struct {
 	silent        time.Duration // for how long the backup could replace an unreachable holder
 	unhealthy     time.Duration // for how long the holder's service is down
 	losesMajority bool          // for a while, no node reaches a second voter
+	twoMasters    bool          // both nodes hold the address for filterTime
 }
 
 // NeedsVM reports whether the event needs bonds or VLANs, which the machine's kernel may lack.
@@ -134,6 +135,7 @@ func networkEvents() []Event {
 		{Name: "core switch reboots", losesMajority: true, run: func(x *sample) { x.rebootSwitch(coreSwitch) }},
 		{Name: "gateway reboots", run: func(x *sample) { x.rebootGateway(func() {}) }},
 		{Name: "gateway reboots and the holder dies", silent: forever, run: func(x *sample) { x.rebootGateway(x.holder.powerOff) }},
+		{Name: "VRRP is filtered for two minutes", twoMasters: true, run: (*sample).filterVRRP},
 	}
 }
 

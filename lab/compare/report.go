@@ -23,6 +23,7 @@ func (r Result) String() string {
 			text += ", " + note
 		}
 	}
+	add(c.Broken > 0, fmt.Sprintf("%d broken (%d later)", c.Broken, c.BrokenLater))
 	add(c.Hanging > 0, fmt.Sprintf("%d hang", c.Hanging))
 	add(c.Orphaned > 0, fmt.Sprintf("%d orphaned", c.Orphaned))
 	add(!r.ScriptsAgree, "script")
@@ -44,6 +45,7 @@ func (v Verdict) String() string {
 
 const legend = `Each cell has the time unserved, the moves (mv), and the lost and opened connections.
 "script": the holder did not run the last MASTER script. "unsettled": no single node served steadily in the end.
+"broken": breaks of a busy connection while VRRP is filtered; "later": those after the first 15 s.
 A verdict with "?" is unreliable, because the machine stalled in every attempt of one of its samples.
 `
 

@@ -21,7 +21,7 @@ const (
 	// settleTimeout ends a sample that does not become quiet after its event.
 	settleTimeout = 20 * time.Second
 	// sampleTimeout bounds a sample whose steps hang.
-	sampleTimeout = 2 * time.Minute
+	sampleTimeout = filterTime + time.Minute
 	// MaxStall is the longest delay of the client or of an event's steps in a sample that counts.
 	MaxStall = 100 * time.Millisecond
 )
@@ -50,8 +50,9 @@ type sample struct {
 	*site
 	ctx         context.Context
 	connections *clientEnds
-	began       time.Duration // of the event, by lab.Now
-	stall       time.Duration // the longest delay of a step
+	began       time.Duration   // of the event, by lab.Now
+	stall       time.Duration   // the longest delay of a step
+	breaks      []time.Duration // of the busy connection, from began
 }
 
 // measure runs an event on a site that is ready.
@@ -93,7 +94,7 @@ func (x *sample) run(e Event) Outcome {
 		Takeovers:    takeovers(entries, x.holder.name),
 		Settled:      quiet && slices.Equal(x.holders(), []Node{holder}),
 		ScriptsAgree: scriptsAgree(x.journal.since(0), holder),
-		Connections:  x.connections.judge(x.ends, holder),
+		Connections:  x.connections.judge(x.ends, holder).withBreaks(x.breaks),
 		FailoverTime: x.failoverTime,
 		Stall:        max(stall, x.stall),
 		Timeline:     timeline(stretches, entries, x.began),

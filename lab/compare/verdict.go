@@ -15,6 +15,7 @@ type Loss string
 const (
 	LossTime        Loss = "time"        // unserved for more than Tolerance longer
 	LossConnections Loss = "connections" // more connections were lost
+	LossBroken      Loss = "broken"      // the busy connection broke more often after exchangeTime
 	LossHalfOpen    Loss = "half-open"   // more connections hang or are orphaned
 	LossMoves       Loss = "moves"       // the address moved more often
 	LossScripts     Loss = "scripts"     // the last MASTER script ran on the wrong node
@@ -31,6 +32,8 @@ const (
 	OneMove Excuse = "one clean move"
 	// LostMajority excuses time, moves and connections under quorum, if no node had a majority.
 	LostMajority Excuse = "lost majority"
+	// FirstExchange excuses the moves and the idle connections while two masters answer each other at first.
+	FirstExchange Excuse = "first exchange"
 )
 
 // Verdict compares one system with keepalived in one case.
@@ -75,6 +78,7 @@ func losses(ours, theirs Outcome) (list []Loss) {
 	}
 	add(LossTime, ours.Unserved > theirs.Unserved+Tolerance)
 	add(LossConnections, ours.Connections.Lost > theirs.Connections.Lost || lostFirstAlone(ours, theirs))
+	add(LossBroken, ours.Connections.BrokenLater > theirs.Connections.BrokenLater)
 	add(LossHalfOpen, ours.Connections.halfOpen() > theirs.Connections.halfOpen())
 	add(LossMoves, ours.Moves > theirs.Moves)
 	add(LossScripts, !ours.ScriptsAgree && theirs.ScriptsAgree)
@@ -92,6 +96,9 @@ func lostFirstAlone(ours, theirs Outcome) bool {
 func excuseFor(e Event, system System, o Outcome) (Excuse, []Loss) {
 	if system == Witnessed && e.losesMajority {
 		return LostMajority, []Loss{LossTime, LossConnections, LossMoves}
+	}
+	if e.twoMasters {
+		return FirstExchange, []Loss{LossConnections, LossMoves}
 	}
 	holderFailed := e.silent > o.FailoverTime || e.unhealthy > checkTime
 	movedCleanly := o.Moves == 1 && o.Takeovers == 1 && o.Clean() && o.Connections.LostOnHolder == 0

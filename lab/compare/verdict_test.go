@@ -79,6 +79,15 @@ func TestEqualTotalsDoNotHideAConnectionThatKeepalivedKeeps(t *testing.T) {
 	}
 }
 
+func TestTwoMastersMayBreakConnectionsOnlyAtFirst(t *testing.T) {
+	for at, want := range map[time.Duration][]Loss{5 * time.Second: nil, 40 * time.Second: {LossBroken}} {
+		ours := undisturbed(movedOnce, func(o *Outcome) { o.Connections = o.Connections.withBreaks([]time.Duration{at}) })
+		if got := judge(Event{twoMasters: true}, Pair, ours, undisturbed()); !reflect.DeepEqual(got.Losses, want) {
+			t.Errorf("a break after %s: got %#v", at, got)
+		}
+	}
+}
+
 func TestTableMarksLossesStallsAndFailures(t *testing.T) {
 	rows := []Row{{Case: Case{Event: Events()[0], Holder: LB1, Topology: Flat}, Results: map[System]Result{
 		Keepalived: {Outcome: undisturbed(func(o *Outcome) { o.Stall = time.Second }), Discarded: 2},
