@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
@@ -26,6 +27,7 @@ func Assemble(in Input) status.Status {
 	}
 	in.Others = slices.Clone(in.Others)
 	slices.SortFunc(in.Others, func(a, b status.Node) int { return strings.Compare(a.Name, b.Name) })
+	reports := append(in.Others, in.Self)
 	for n := range s.Members {
 		// Gossip takes a while to declare an unreachable node dead.
 		m := &s.Members[n]
@@ -33,13 +35,13 @@ func Assemble(in Input) status.Status {
 		if m.Status == status.MemberAlive && slices.ContainsFunc(in.Others, isUnreachable) {
 			m.Status = status.MemberSuspect
 		}
-		for _, x := range append(in.Others, in.Self) {
+		for x := range xslices.Refs(reports) {
 			if x.Name == m.Name {
 				if m.Status == status.MemberSuspect && x.Live && x.Via == "" && x.Signs.UDP == status.Answers {
 					m.Status = status.MemberAlive // gossip has not probed it lately, but this query has
 				}
 				m.Page, m.Release = x.Page, x.Release
-				m.LastSeen, m.ConfigVersion = lastSeen(&x), x.Config.Version
+				m.LastSeen, m.ConfigVersion = lastSeen(x), x.Config.Version
 			}
 		}
 	}
@@ -97,6 +99,8 @@ func orEmpty[T any](list []T) []T {
 type view struct {
 	node *status.Node
 	inst *ipc.InstanceStatus
+
+	knownObstacle *status.Obstacle // see balanceObstacle
 }
 
 // router is one virtual router, with the view of each node that has it. The queried node comes
@@ -120,38 +124,35 @@ type router struct {
 
 	isPushing bool // a push is in progress
 
-	trackerIDs       []string                  // see trackers
-	balanceObstacles map[*view]status.Obstacle // see balanceObstacle
+	trackerIDs []string // see trackers
 }
 
 // matchRouters works out which instances on different nodes form one virtual router.
 func matchRouters(in *Input) []*router {
 	type number struct{ family, vrid int }
-	var all []*router
-	by, floating := map[number][]*router{}, floatingAddresses{}
+	all := make([]*router, 0, len(in.Self.Instances))
+	by, floating := make(map[number][]*router, len(in.Self.Instances)), floatingAddresses{}
 	add := func(n *status.Node) {
-		taken := map[*router]bool{} // a node contributes at most one instance to a router
+		unmatched := make([]*view, len(n.Instances))
+		for i := range n.Instances {
+			unmatched[i] = &view{node: n, inst: &n.Instances[i]}
+		}
 		for how := likeness(0); how <= byName; how++ {
-			for i := range n.Instances {
-				v := &view{n, &n.Instances[i]}
+			unmatched = slices.DeleteFunc(unmatched, func(v *view) bool {
 				k := number{v.inst.Family, v.inst.VRID}
-				if how > 0 && slices.ContainsFunc(by[k], func(r *router) bool { return r.has(v) }) {
-					continue
-				}
-				at := slices.IndexFunc(by[k], func(r *router) bool { return !taken[r] && r.matches(v, how) })
+				at := slices.IndexFunc(by[k], func(r *router) bool { return !r.endsWith(n) && r.matches(v, how) })
 				switch {
-				case how < byName && at < 0:
 				case at >= 0:
-					r := by[k][at]
-					r.views = append(r.views, v)
-					taken[r] = true
-				default:
+					by[k][at].views = append(by[k][at].views, v)
+				case how == byName:
 					r := &router{views: []*view{v}, floating: floating}
 					all = append(all, r)
 					by[k] = append(by[k], r)
-					taken[r] = true
+				default:
+					return false
 				}
-			}
+				return true
+			})
 		}
 	}
 	add(&in.Self)
@@ -172,9 +173,8 @@ func matchRouters(in *Input) []*router {
 	return all
 }
 
-func (r *router) has(v *view) bool {
-	return slices.ContainsFunc(r.views, func(x *view) bool { return x.inst == v.inst })
-}
+// endsWith reports whether the last view is that of a node, which contributes at most one instance.
+func (r *router) endsWith(n *status.Node) bool { return r.views[len(r.views)-1].node == n }
 
 // likeness is a rule for matching an instance to a router of the same family and VRID. The
 // strictest comes first.
@@ -240,7 +240,7 @@ func (r *router) assemble(in *Input) status.Instance {
 		Stats:   own.Stats, Peers: []status.Peer{}, Refused: orEmpty(own.Refused), Refuser: own.Refuser, RefusedAt: own.RefusedAt,
 		Held: r.held, Master: r.foreign, Patience: own.Patience, ExcludedVIPs: own.Excluded,
 	}
-	if r.self != nil && !(&view{&in.Self, r.self}).current() {
+	if r.self != nil && !(&view{node: &in.Self, inst: r.self}).current() {
 		out.State = string(ipc.Unknown)
 		out.Reason = "the vrrp process is not responding; " + phrase.Age(in.Now.Sub(localTime(&in.Self, in.Self.AsOf, in.Now))) + " ago it was " + own.State
 	}

@@ -18,7 +18,7 @@ func checkResults(in *Input) (out []status.CheckResult) {
 		}
 		index := map[string]int{} // into out, by tracker ID
 		for n := range node.Instances {
-			v := &view{&node, &node.Instances[n]}
+			v := &view{node: &node, inst: &node.Instances[n]}
 			for _, check := range v.inst.Checks {
 				at, found := index[check.Tracker]
 				if !found {

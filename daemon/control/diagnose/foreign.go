@@ -12,7 +12,11 @@ import (
 
 // peers returns the senders that an instance has heard, except those of another cluster.
 func peers(i *ipc.InstanceStatus) []ipc.Heard {
-	return slices.DeleteFunc(slices.Clone(i.Heard), func(h ipc.Heard) bool { return h.Foreign })
+	isForeign := func(h ipc.Heard) bool { return h.Foreign }
+	if !slices.ContainsFunc(i.Heard, isForeign) {
+		return i.Heard
+	}
+	return slices.DeleteFunc(slices.Clone(i.Heard), isForeign)
 }
 
 // foreignRouters returns the routers outside the mesh: those that some node has heard, and the

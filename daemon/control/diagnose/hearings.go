@@ -13,7 +13,7 @@ import (
 
 // hearings lists what each reachable node hears. Only holders send adverts continuously.
 func hearings(in *Input, routers []*router) []status.Hearing {
-	out := []status.Hearing{}
+	out := make([]status.Hearing, 0, len(routers))
 	for _, r := range routers {
 		for _, v := range r.views {
 			if !isTrusted(v.node) {

@@ -281,7 +281,7 @@ type floatingAddresses map[*status.Node]map[string]bool
 
 func (f floatingAddresses) of(node *status.Node) map[string]bool {
 	if f[node] == nil {
-		f[node] = map[string]bool{}
+		f[node] = make(map[string]bool, len(node.Instances))
 		for n := range node.Instances {
 			for address := range node.Instances[n].Addresses {
 				f[node][phrase.BareAddress(address)] = true

@@ -142,7 +142,7 @@ func findRivals(routers []*router, now time.Time) {
 
 // overlap reports whether any address belongs to two virtual routers.
 func overlap(routers []*router) bool {
-	in := map[string]*router{}
+	in := make(map[string]*router, len(routers))
 	for _, r := range routers {
 		for _, v := range r.views {
 			for a := range v.inst.Addresses {
@@ -196,7 +196,7 @@ func mergeRenumbered(routers []*router) []*router {
 		family int
 		name   string
 	}
-	by := map[name][]*router{}
+	by := make(map[name][]*router, len(routers))
 	for _, r := range routers {
 		k := name{r.views[0].inst.Family, r.views[0].inst.Name}
 		by[k] = append(by[k], r)
