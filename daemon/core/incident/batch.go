@@ -25,6 +25,8 @@ type change struct {
 	mayBeOwnFault bool
 	// escalates means that the incident rises to criticalRank or outageRank.
 	escalates bool
+	// repeats means that its message stands for the repetitions of a flapping alarm.
+	repeats bool
 }
 
 // dueBatches groups the changes that share a message, such as the faults of a thousand instances
@@ -85,7 +87,7 @@ func summarise(batch []change) Message {
 	if count > maxTexts && first.announced.Instance != "" { // the subject of a mail has only the start
 		m.Text = fmt.Sprintf("%d alarms: %s", count, m.Text)
 	}
-	if (first.opens || first.escalates) && first.entry.Flaps {
+	if first.repeats {
 		m.Text = "Flapping, so repeats are not reported until it is stable. " + m.Text
 	}
 	return m

@@ -109,3 +109,41 @@ func TestWarningThatKeepsTurningCriticalFlapsOnlyForAWhile(t *testing.T) {
 	w.show(awhile, preference)
 	w.sent(firingWarning, firingCheck)
 }
+
+func TestFurtherCheckThatFlapsIsAnnouncedOnce(t *testing.T) {
+	w := newWorld(t)
+	web := failsOnHolder("VI_1", "web")
+	w.show(awhile, preference)
+	w.sent(firingCheck)
+	for range 100 {
+		w.show(awhile, preference, web)
+		w.show(awhile, preference)
+	}
+	if sent := w.sent(firingCheck, firingCheck, firingCheck); !strings.HasPrefix(sent[len(sent)-1].Text, "Flapping") {
+		t.Errorf("the last message is %q", sent[len(sent)-1].Text)
+	}
+	w.show(2*minFlapQuiet, preference)
+	w.show(awhile, preference, web)
+	w.sent(firingCheck)
+}
+
+func TestEarlierFlappingHidesNoFurtherOutage(t *testing.T) {
+	for want, alarms := range map[string][]status.Alarm{
+		firingCheck:  {preference, failsOnHolder("VI_1", "web")},
+		firingOutage: {unheld, noHolder("VI_2", "10.0.0.102")},
+	} {
+		w := newWorld(t)
+		for range flapIncidents {
+			w.show(awhile)
+			w.show(awhile, alarms[0])
+		}
+		w.messages = nil
+		for range 2 {
+			w.show(time.Hour, alarms[0])
+			w.show(awhile, alarms...)
+			if sent := w.sent(want); len(sent) > 0 && strings.HasPrefix(sent[0].Text, "Flapping") {
+				t.Errorf("the message is %q", sent[0].Text)
+			}
+		}
+	}
+}
