@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,7 +87,10 @@ func (t takeover) choosePorts(h hostState, c *config.Config, all []*droppedAddre
 		text, _ := t.dumps(h.pid, c) // without a dump, this host counts as a backup
 		return mastersIn(text)
 	})
-	listeners := slices.Concat(listeningPorts(t.root+"/proc/net/tcp"), listeningPorts(t.root+"/proc/net/tcp6"))
+	var listeners []uint16
+	for _, table := range []string{"tcp", "tcp6", "udp", "udp6"} { // TCP to the port of a UDP service gets a reset
+		listeners = append(listeners, listeningPorts(t.root+"/proc/net/"+table)...)
+	}
 	for _, a := range all {
 		if t.hasIP(a.addr.WithZone("")) && !masters()[a.instance] {
 			continue
@@ -119,10 +123,12 @@ func virtualPorts(c *config.Config, addr netip.Addr) (ports []uint16) {
 	return ports
 }
 
-// listeningPorts reads a table such as /proc/net/tcp. The kernel lists the listeners first, so the
+// listeningPorts reads a table such as /proc/net/tcp. For TCP the kernel lists the listeners first, so the
 // connections of a busy host are not read.
 func listeningPorts(table string) (ports []uint16) {
-	const addressField, stateField, listenState = 1, 3, "0A"
+	const addressField, stateField = 1, 3
+	isTCP := strings.HasPrefix(filepath.Base(table), "tcp")
+	listenState := phrase.Either(isTCP, "0A", "07") // TCP_LISTEN, or TCP_CLOSE for a UDP socket without a peer
 	f, err := os.Open(table)
 	if err != nil {
 		return nil // the host has no IPv6
@@ -133,7 +139,10 @@ func listeningPorts(table string) (ports []uint16) {
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
 		if len(fields) <= stateField || fields[stateField] != listenState {
-			break
+			if isTCP {
+				break
+			}
+			continue
 		}
 		_, hex, _ := strings.Cut(fields[addressField], ":")
 		if port, err := strconv.ParseUint(hex, 16, 16); err == nil {

@@ -16,6 +16,9 @@ import (
 // listeners has a listener on port 22, and a connection from port 443.
 const listeners = "  sl  local_address rem_address   st\n   0: 00000000:0016 00000000:0000 0A\n   1: 0100000A:01BB 0200000A:9C40 01\n"
 
+// udpSockets has a connected socket on port 123, and then a listener on port 53.
+const udpSockets = "  sl  local_address rem_address   st\n   0: 0100000A:007B 0200000A:007B 01\n   1: 00000000:0035 00000000:0000 07\n"
+
 // strictHost returns a host with vrrp_strict, on whose LAN only the given address and port answers.
 func strictHost(t *testing.T, instanceLines, more, answering string) *host {
 	t.Helper()
@@ -23,6 +26,7 @@ func strictHost(t *testing.T, instanceLines, more, answering string) *host {
 	text := "global_defs {\nvrrp_strict\n}\nvrrp_instance VI {\ninterface eth0\nvirtual_router_id 1\n" + instanceLines + "\nvirtual_ipaddress {\n10.0.0.100\n}\n}\n" + more
 	h.put(config.DefaultFile, hostFile{text: text, mode: 0o644})
 	h.put("/proc/net/tcp", hostFile{text: listeners, mode: 0o644})
+	h.put("/proc/net/udp", hostFile{text: udpSockets, mode: 0o644})
 	h.hasIP = func(netip.Addr) bool { return false }
 	h.answers = func(ctx context.Context, to netip.AddrPort) bool {
 		if to.String() != answering {
@@ -44,6 +48,8 @@ func TestTakeoverDoesNotDropTrafficThatIsAnswered(t *testing.T) {
 		"a gateway":           {want: warns},
 		"a listener's port":   {answering: "10.0.0.100:22", want: refuses},
 		"a connection's port": {answering: "10.0.0.100:443", want: warns},
+		"a UDP service":       {answering: "10.0.0.100:53", want: refuses},
+		"a UDP client":        {answering: "10.0.0.100:123", want: warns},
 		"a virtual server":    {more: "virtual_server 10.0.0.100 80" + server, answering: "10.0.0.100:80", want: refuses},
 		"a group's range":     {more: "virtual_server_group g {\n10.0.0.99-101 80\n}\nvirtual_server group g" + server, answering: "10.0.0.100:80", want: refuses},
 		"an excluded address": {lines: "virtual_ipaddress_excluded {\nfe80::1\n}", answering: "[fe80::1%eth0]:22", want: refuses},
