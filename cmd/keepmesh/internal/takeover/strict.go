@@ -81,7 +81,8 @@ func droppedAddresses(c *config.Config) (all []*droppedAddress) {
 }
 
 // choosePorts gives each address the ports of its virtual servers and of this host's listeners. An address
-// that a backup has locally, as for direct routing, gets none, because this host would answer.
+// that a backup has locally, as for direct routing, gets none, because this host would answer. Neither does a
+// link-local one on its holder, because keepalived drops only the traffic that arrives on its interface.
 func (t takeover) choosePorts(h hostState, c *config.Config, all []*droppedAddress) {
 	masters := sync.OnceValue(func() map[string]bool {
 		text, _ := t.dumps(h.pid, c) // without a dump, this host counts as a backup
@@ -92,7 +93,8 @@ func (t takeover) choosePorts(h hostState, c *config.Config, all []*droppedAddre
 		listeners = append(listeners, listeningPorts(t.root+"/proc/net/"+table)...)
 	}
 	for _, a := range all {
-		if t.hasIP(a.addr.WithZone("")) && !masters()[a.instance] {
+		isLinkLocal := a.addr.Zone() != ""
+		if t.hasIP(a.addr.WithZone("")) && (isLinkLocal || !masters()[a.instance]) {
 			continue
 		}
 		isListed := map[uint16]bool{0: true} // a virtual server may be for all ports

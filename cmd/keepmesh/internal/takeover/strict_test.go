@@ -56,6 +56,9 @@ func TestTakeoverDoesNotDropTrafficThatIsAnswered(t *testing.T) {
 		"no_accept":           {lines: "no_accept", answering: "10.0.0.100:22"},
 		"an address owner":    {lines: "priority 255", answering: "10.0.0.100:22"},
 		"the holder":          {localState: "MASTER", answering: "10.0.0.100:22", want: refuses},
+		"the holder of a link-local address": {
+			lines: "virtual_ipaddress_excluded {\nfe80::1\n}", localState: "MASTER", answering: "[fe80::1%eth0]:22", want: warns,
+		},
 		"a backup has it too": {localState: "BACKUP", answering: "10.0.0.100:22", want: warns},
 	} {
 		t.Run(name, func(t *testing.T) {
