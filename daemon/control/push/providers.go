@@ -1,9 +1,13 @@
 package push
 
 import (
+	"slices"
+
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/rollout"
 )
 
 // Clouds moves the addresses of instances with cloud_address, and checks whether it could.
@@ -42,4 +46,35 @@ func providerChecks(c *config.Config) map[string]any {
 		}
 	}
 	return checks
+}
+
+// excuseRefusedNodes extends a node's known refusal to the instances that the push adds, because a
+// cause such as a wrong role is not the version's fault. It does so only if a node without a refusal
+// checks the new instance too.
+func excuseRefusedNodes(before *rollout.Baseline, seen []rollout.Seen, routers []effects.Router) {
+	refusals := map[string]string{} // a failing provider check, by node
+	added := map[string][]string{}  // the new provider checks, by node
+	judged := map[string]bool{}     // the new provider checks of nodes without a refusal
+	for _, r := range routers {
+		at := slices.IndexFunc(seen, func(n rollout.Seen) bool { return n.Node == r.Name })
+		if at < 0 || r.Now == nil || r.Next == nil {
+			continue
+		}
+		now, failing := providerChecks(r.Now), seen[at].Failing
+		added[r.Name] = without(providerChecks(r.Next), now)
+		if k := slices.IndexFunc(failing, func(check string) bool { return now[check] != nil }); k >= 0 {
+			refusals[r.Name] = failing[k]
+			continue
+		}
+		for _, check := range added[r.Name] {
+			judged[check] = true
+		}
+	}
+	for node, refusal := range refusals {
+		for _, check := range added[node] {
+			if judged[check] {
+				before.Rename(node, refusal, check)
+			}
+		}
+	}
 }

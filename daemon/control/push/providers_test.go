@@ -63,6 +63,39 @@ func TestAKnownRefusalFollowsARenamedInstance(t *testing.T) {
 	}
 }
 
+func TestAKnownRefusalExtendsToAnAddedInstance(t *testing.T) {
+	with := func(names ...string) *config.Config {
+		c := &config.Config{}
+		for _, name := range names {
+			c.Instances = append(c.Instances, &config.Instance{Name: name, Cloud: &config.CloudAddress{}})
+		}
+		return c
+	}
+	refused := []string{providerCheck("old")}
+	for name, c := range map[string]struct{ lb1, lb2, excused []string }{
+		"one node is refused":   {lb1: []string{"script:web"}, lb2: refused, excused: []string{"lb2"}},
+		"no node is refused":    {},
+		"all nodes are refused": {lb1: refused, lb2: refused},
+	} {
+		seen := []rollout.Seen{{Node: "lb1", Failing: c.lb1}, {Node: "lb2", Failing: c.lb2}}
+		var routers []effects.Router
+		for _, n := range seen {
+			routers = append(routers, effects.Router{Name: n.Node, Now: with("old"), Next: with("old", "new")})
+		}
+		before := rollout.Before(seen, rollout.Answered{})
+		excuseRefusedNodes(&before, seen, routers)
+		var excused []string
+		for _, key := range before.Wrong {
+			if node, isNew := strings.CutPrefix(key, "check "+providerCheck("new")+" "); isNew {
+				excused = append(excused, node)
+			}
+		}
+		if !slices.Equal(excused, c.excused) {
+			t.Errorf("%s: the new instance may be refused on %q, want %q", name, excused, c.excused)
+		}
+	}
+}
+
 func TestAStaticAddressMayBecomeACloudAddress(t *testing.T) {
 	const static, ofMesh = "203.0.113.8", "10.0.1.12"
 	member := &mesh.Node{Name: "lb2", Addr: netip.MustParseAddrPort(ofMesh + ":7946")}

@@ -145,6 +145,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	push.Before.Unused = probed.unused
 	push.Verifies = push.Verifies && len(push.Before.Held) > 0
 	eachRenamedCheck(routers, push.Before.Rename)
+	excuseRefusedNodes(&push.Before, seen, routers)
 	out.Steps, out.Moves = order.Steps, moves
 	entry := newEntry(push.Version, b, want, push.From)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)
