@@ -93,6 +93,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 		out.Detached = true
 		return out
 	}
+	c.awaitRollback(j.WentBack)
 	if err := cmp.Or(c.set.Room(), c.history.refuseOlderBackup(&j, b)); err != nil {
 		out.Error = err.Error()
 		return out
