@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
@@ -32,6 +33,12 @@ func TestCheckReboot(t *testing.T) {
 		server := status.RealServer{Address: "10.0.0.12:80", Alive: true, InTable: true, EffectiveWeight: 1}
 		s.VirtualServers = []status.VirtualServer{{Name: "web", RealServers: []status.RealServer{server}}}
 	}
+	successorLosesStore := func(policy string) func(*status.Status) {
+		return func(s *status.Status) {
+			s.Instances[0].Fencing.Policy, s.Instances[0].Failover = policy, &status.Failover{Successor: "lb2"}
+			s.Alarms = []status.Alarm{{Kind: status.OfStore, Node: "lb2", Text: "lb2: replication to this node has stopped"}}
+		}
+	}
 	for _, c := range []struct {
 		name, node string
 		change     func(*status.Status)
@@ -47,6 +54,9 @@ func TestCheckReboot(t *testing.T) {
 		{"a cluster that forms", "lb3", func(s *status.Status) { s.Quorum.Expected = 5 }, "has not joined"},
 		{"clustering is off", "lb3", func(s *status.Status) { s.Members = nil }, "has not joined"},
 		{"no successor", "lb1", backupsFail, "no other node of the cluster can take VI_3"},
+		{"a successor without a store", "lb1", successorLosesStore(config.PolicyQuorum), "lb2: replication"},
+		{"that successor itself", "lb2", successorLosesStore(config.PolicyQuorum), ""},
+		{"a successor that needs no lease", "lb1", successorLosesStore(config.PolicyAvailability), ""},
 		{"a backup in FAULT", "lb2", backupsFail, ""},
 		{"no holder", "lb2", nobodyHolds, "no other node serves VI_1"},
 		{"the only healthy node", "lb2", holderFails, "no other node serves VI_1"},
