@@ -81,7 +81,22 @@ func tryToEnter(cmd *cobra.Command, want client.Maintenance, turnTime time.Durat
 	if errors.Is(err, client.ErrConflict) { // for example, --drain finds no other healthy real server
 		return out, obstacleError{err}
 	}
-	return out, err
+	if err != nil {
+		return out, err
+	}
+	return out, checkHandedOver(out.Done)
+}
+
+// checkHandedOver fails if the node has taken an address back, because a successor that seemed ready was not.
+// The maintenance stays, so that no other host is rebooted either.
+func checkHandedOver(done []client.HandedOver) error {
+	for _, h := range done {
+		if h.To == h.From && h.Reached.IsZero() {
+			return fmt.Errorf("do not reboot %s, because no other node has taken over %s; "+
+				"it stays in maintenance, so check `keepmesh status` and then run `keepmesh maintenance off %[1]s`", h.From, h.Instance)
+		}
+	}
+	return nil
 }
 
 // checkReboot returns an obstacleError while a node may not be rebooted. node is empty for this one.

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -28,6 +29,7 @@ type turnDaemon struct {
 	requests []string        // paths; those that present a token end with "+"
 	statuses []status.Status // the next replies; the last one is repeated
 	isOlder  bool
+	done     []client.HandedOver // the result of a maintenance
 }
 
 func newTurnDaemon(t *testing.T, statuses ...status.Status) *turnDaemon {
@@ -70,7 +72,7 @@ func (d *turnDaemon) record(r *http.Request) (reply any) {
 		d.statuses = d.statuses[min(1, len(d.statuses)-1):]
 		return reply
 	}
-	return client.Maintained{Maintenance: &status.Maintenance{Node: "lb1"}}
+	return client.Maintained{Maintenance: &status.Maintenance{Node: "lb1"}, Done: d.done}
 }
 
 func (d *turnDaemon) log() string {
@@ -147,6 +149,19 @@ func TestMaintenanceWaitsUntilTheNodeMayBeRebooted(t *testing.T) {
 		isExpected := (err == nil && c.error == "") || (err != nil && c.error != "" && regexp.MustCompile(c.error).MatchString(err.Error()))
 		if !isExpected || d.log() != c.requests || !d.isReleased() {
 			t.Errorf("%s: got %v after %q, want %q after %q", c.name, err, d.log(), c.error, c.requests)
+		}
+	}
+}
+
+func TestMaintenanceWaitFailsIfAnAddressComesBack(t *testing.T) {
+	for holder, want := range map[string]string{"lb2": "<nil>", "lb1": "do not reboot lb1, because no other node has taken over VI_web"} {
+		d := newTurnDaemon(t, status.Status{Node: "lb1", Cluster: "edge", Members: []status.Member{{Name: "lb1", Status: status.MemberAlive}}})
+		d.mu.Lock()
+		d.done = []client.HandedOver{{Instance: "VI_web", From: "lb1", To: holder}}
+		d.mu.Unlock()
+		_, err := execute("maintenance on --wait 1h --run-dir "+d.runDir, nil)
+		if !strings.Contains(fmt.Sprint(err), want) || d.log() != "status turn status maintenance+" {
+			t.Errorf("held by %s: got %v after %q, want %q", holder, err, d.log(), want)
 		}
 	}
 }
