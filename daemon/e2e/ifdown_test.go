@@ -52,7 +52,9 @@ func TestIfdownLeavesUntrackedInstancesAlone(t *testing.T) {
 		quick("weighted", 52, 100, "track_interface {\n eth1 weight -10\n }", untracked("102")...)+
 		quick("grouped", 53, 100, "", untracked("103")...)+
 		quick("tracking", 54, 100, "track_interface {\n eth1\n }", "10.9.0.104/24")+
-		onEth1(quick("sender", 55, 100, "dont_track_primary", "10.8.0.105/24")))
+		onEth1(quick("sender", 55, 100, "dont_track_primary", "10.8.0.105/24"))+
+		onEth1(quick("derived", 56, 100, "dont_track_primary\n use_vmac", "fd08::106/64")))
+	w.says(p, `\(derived\) Entering MASTER STATE`)
 	for _, address := range []string{"10.9.0.101", "10.9.0.102", "10.9.0.103", "10.8.0.105"} {
 		w.holds(address, "n1")
 	}
@@ -66,6 +68,6 @@ func TestIfdownLeavesUntrackedInstancesAlone(t *testing.T) {
 			}
 		}
 	}
-	ifdown("manual", "grouped", "untracked", "weighted", "sender")
-	ifdown("static", "sender", "untracked", "weighted")
+	ifdown("manual", "grouped", "untracked", "weighted", "sender", "derived")
+	ifdown("static", "sender", "untracked", "weighted", "derived")
 }

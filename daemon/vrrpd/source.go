@@ -91,16 +91,20 @@ func (p *process) multicastOff(i *instance) string {
 }
 
 // ownAddress returns the default source address: the first address of the instance's interface.
-// With IPv6 a VMAC needs none there, and derives one from its parent's MAC address, as in
-// keepalived.
 func (p *process) ownAddress(i *instance) netip.Addr {
 	a := p.primary(i)
-	if v := p.virtuals.wanted[i.cfg.Key.Interface]; !a.IsValid() && i.cfg.Key.Family == 6 && v.Kind == netif.MACVLAN {
-		if below := p.planner.Link(v.Parent); below != nil {
+	if !a.IsValid() && p.derivesSource(i) {
+		if below := p.planner.Link(p.virtuals.wanted[i.cfg.Key.Interface].Parent); below != nil {
 			return below.HardwareAddr.LinkLocal()
 		}
 	}
 	return a
+}
+
+// derivesSource reports whether the instance needs no address on its interface. With IPv6 a VMAC derives one
+// from its parent's MAC address, as in keepalived.
+func (p *process) derivesSource(i *instance) bool {
+	return i.cfg.Key.Family == 6 && p.virtuals.wanted[i.cfg.Key.Interface].Kind == netif.MACVLAN
 }
 
 // primary returns the first address of the instance's interface that is no VIP, or else a VIP that

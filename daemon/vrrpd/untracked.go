@@ -79,7 +79,7 @@ func (p *process) groupTrackers(views []vrrp.InstanceView) map[vrrp.InstanceID][
 // sendsFrom reports whether an instance enters FAULT when an interface loses its addresses. See hasSource.
 func (p *process) sendsFrom(i *instance, dev string) bool {
 	if !i.cfg.Source.IsValid() {
-		return dev == i.settings.Base && !i.settings.VirtualSource.IsValid()
+		return dev == i.settings.Base && !i.settings.VirtualSource.IsValid() && !p.derivesSource(i)
 	}
 	l := p.planner.Link(dev)
 	return i.settings.TrackSrc && l != nil && slices.ContainsFunc(l.Addrs, func(a netip.Prefix) bool { return a.Addr() == i.cfg.Source })
