@@ -103,6 +103,17 @@ func TestMuteHostsDoNotKeepTheHolderFromBeingProbed(t *testing.T) {
 	}
 }
 
+// Among many hosts, few are remembered as overheard. The kernel knows those that ask for this node's address.
+func TestAdvertisingHolderIsProbedAfterTheFirstMiss(t *testing.T) {
+	r := newRig()
+	r.known, r.hosts[memberIP] = []netip.Addr{muteHost(0), muteHost(1), muteHost(2), muteHost(3)}, memberMAC
+	r.heard.Record(senders.Advert{Wire: vrrp.LAN, Source: memberIP, Priority: 100, At: r.now})
+	got := r.testLAN(t, func(turn int) { r.overhear(muteHost(4 + turn%100)) })
+	if want := []netip.Addr{muteHost(0), memberIP}; got != veto.TestPassed || !slices.Equal(r.targets(), want) {
+		t.Errorf("got outcome %d after probes of %v, want a pass after %v", got, r.targets(), want)
+	}
+}
+
 func TestMuteHostsDoNotDisplaceAnOverheardHostThatReplies(t *testing.T) {
 	r, client := newRig(), netip.MustParseAddr("10.0.0.50")
 	r.known, r.hosts[client] = nil, otherMAC
