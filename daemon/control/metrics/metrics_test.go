@@ -169,7 +169,7 @@ Each ` + "`keepmesh_instance_*`" + ` metric is also exported as ` + "`keepmesh_v
 
 ## Scraping
 
-Each node exports only its own metrics, so scrape all of them. Add this to each node's keepalived.conf, or push it, and reload. It needs no cluster.
+Each node exports only its own metrics, so scrape all of them. Add these lines with ` + "`keepmesh config edit`" + `. Without a cluster or a pushed configuration, edit each node's keepalived.conf and reload.
 
 ` + "```conf" + `
 global_defs {
