@@ -20,7 +20,8 @@ func Losing(next *config.Config, had, has map[netip.Addr]bool) (addresses []stri
 }
 
 // checked returns the addresses that a check of a service can move. A sync group moves as a whole, so the
-// check may belong to the group or to any of its members.
+// check may belong to the group or to any of its members. An address in several instances, such as fe80::1 on
+// each VLAN, counts as checked if one of them is.
 func checked(c *config.Config) map[netip.Addr]bool {
 	isGroupChecked := map[string]bool{}
 	for _, g := range c.SyncGroups {
@@ -35,7 +36,9 @@ func checked(c *config.Config) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, i := range c.Instances {
 		for _, a := range i.Addresses() {
-			out[a.Prefix.Addr()] = hasOwnCheck(i) || isGroupChecked[i.SyncGroup]
+			if hasOwnCheck(i) || isGroupChecked[i.SyncGroup] {
+				out[a.Prefix.Addr()] = true
+			}
 		}
 	}
 	return out

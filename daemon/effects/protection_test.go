@@ -32,3 +32,16 @@ func TestAddressLosesItsLastCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedAddressKeepsItsCheckInAnyOrder(t *testing.T) {
+	const script = "vrrp_script a {\n script /bin/true\n}\n"
+	gateway := func(dev, lines string) string {
+		return fmt.Sprintf("vrrp_instance %s {\ninterface %[1]s\nvirtual_router_id 1\nvirtual_ipaddress {\nfe80::1/64\n}\n%s}\n", dev, lines)
+	}
+	withCheck, without := gateway("eth0", "track_script {\na\n}\n"), gateway("eth1", "")
+	for _, after := range []string{withCheck + without, without + withCheck} {
+		if got := Between(read(t, script+withCheck), read(t, script+after), false).Unchecked; len(got) > 0 {
+			t.Errorf("got %q for\n%s", got, after)
+		}
+	}
+}
