@@ -22,3 +22,14 @@ func TestPlanWarnsOfEachLoss(t *testing.T) {
 		}
 	}
 }
+
+func TestPreviewWarnsOfLostProtection(t *testing.T) {
+	losses := effects.Effects{Unchecked: []string{"A"}, Unfenced: []string{"B"}}
+	var out strings.Builder
+	writePreview(&out, &client.ConfigPreview{Kind: client.SwitchRelease, Checks: []client.ConfigCheck{{Node: "lb1", Effects: losses}}})
+	for _, want := range []string{"WARNING: A will have no check on lb1,", "WARNING: B will no longer be fenced on lb1,"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("want %q in\n%s", want, &out)
+		}
+	}
+}
