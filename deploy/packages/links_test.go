@@ -35,7 +35,7 @@ func TestLinksOfTheInstalledManualResolve(t *testing.T) {
 		"index.md":    sourceURL + "docs/internals/architecture.md",
 		"README.md":   sourceURL + "CONTRIBUTING.md",
 		"tutorial.md": "index.md#recipes",
-		"push.md":     "examples/three-nodes.conf",
+		"install.md":  "examples/two-nodes.conf",
 	} {
 		if !strings.Contains(pages[docs+"/"+page], "]("+link+")") {
 			t.Errorf("%s has no link to %s", page, link)
