@@ -142,7 +142,9 @@ func (b *Balancer) Drains(before []byte) (next []byte, changes int) {
 func (b *Balancer) mergedWith(before []byte, now clock.Time) (list []drain, version int64) {
 	var old agreedDrains
 	list = b.drains.list
-	if json.Unmarshal(before, &old) == nil { // an unreadable list is replaced
+	isReadable := json.Unmarshal(before, &old) == nil // an unreadable list is replaced
+	// Applying a list a second time would begin its expired drains again.
+	if isReadable && old.Version != b.drains.agreed {
 		list = b.withLocalChanges(old.here(b.drains.list, now))
 	}
 	return list, max(now.Wall.UnixMicro(), old.Version+1, b.drains.agreed+1)

@@ -98,6 +98,21 @@ func TestUnsharedDrainsAreKept(t *testing.T) {
 	}
 }
 
+// The cluster's list has the time that a drain had left when it was written, and not the time that is left.
+func TestExpiredDrainLeavesTheSharedList(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	a, b := newServer(t), newServer(t)
+	r.load(service(a.checked(), b.checked()))
+	now := clock.Now()
+	shared := forOthers([]drain{newDrain(a.addr, "", 50*time.Millisecond, now), newDrain(b.addr, "", time.Hour, now)}, 1, now)
+	r.TakeDrains(shared)
+	r.table(slices.Sorted(slices.Values([]string{a.addr + " 1", b.addr + " 0"}))...)
+	if next, _ := r.Drains(shared); strings.Contains(string(next), a.addr) || !strings.Contains(string(next), b.addr) {
+		t.Errorf("after the drain of %s has expired, the shared list is %s", a.addr, next)
+	}
+}
+
 // Two survivors of a pair have each drained one of two servers. Only a forced drain takes the last one.
 func TestDrainsThatWereMadeApartLeaveAServer(t *testing.T) {
 	t.Parallel()
