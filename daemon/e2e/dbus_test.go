@@ -208,5 +208,30 @@ func TestDBusNamesAndRights(t *testing.T) {
 	}
 }
 
+// A service that starts after an instance's last transition reports the current state.
+func TestDBusStartsLate(t *testing.T) {
+	t.Parallel()
+	const enable = "global_defs {\n    enable_dbus\n}\n"
+	b := newBus(t, busName)
+	instance := quick("VI", 51, 100, "", "10.9.0.100/24")
+	p := b.keepmesh(b.h, instance)
+	b.says(p, `Entering MASTER STATE`)
+	reportsMaster := func(starts int) {
+		t.Helper()
+		b.says(b.signals, `(?s)(member=VrrpStarted.*StatusChange\n\s+uint32 2.*){`+strconv.Itoa(starts)+`}`)
+		if got := b.ctl("get-property", busName, busInstance, busName+".Instance", "State"); !strings.Contains(got, `2 "Master"`) {
+			t.Errorf("start %d: got %s", starts, got)
+		}
+	}
+	b.reload(b.h, p, enable+instance)
+	reportsMaster(1)
+	b.run(b.h, binary, "restart")
+	reportsMaster(2)
+	b.reload(b.h, p, instance)
+	b.says(b.signals, `member=VrrpStopped`)
+	b.reload(b.h, p, enable+instance)
+	reportsMaster(3)
+}
+
 // stateFirst matches an instance's properties in reverse order, since dictionaries are unordered.
 var stateFirst = regexp.MustCompile(`\{('State': <[^>]*>), ('Name': <[^>]*>)\}`)

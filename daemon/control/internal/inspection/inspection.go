@@ -101,7 +101,7 @@ func New(ctx context.Context, p Process, set Settings) Services {
 	return Services{
 		Dumps: dumps,
 		SNMP:  &SNMP{sources: shared, traps: set.Traps, history: snmp.NewHistory()},
-		DBus:  &DBus{sources: shared, dumps: dumps},
+		DBus:  &DBus{sources: shared, dumps: dumps, states: map[string]ipc.RouterState{}},
 	}
 }
 
