@@ -39,6 +39,7 @@ type Past struct {
 }
 
 // History records the Past of each instance. It is safe for concurrent use.
+// It begins with the control process, so after a restart the MIBs report zeros until new transitions.
 type History struct {
 	mu sync.Mutex
 	of map[string]Past

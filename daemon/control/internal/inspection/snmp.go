@@ -49,7 +49,15 @@ type SNMP struct {
 func (s *SNMP) Subscriptions() host.Service {
 	return host.Service{
 		Name: "SNMP", HandOver: host.Rebuilt, Apply: s.apply, Stop: s.stop, FromVRRP: s.fromVRRP,
-		StateChanged: host.OnTransition(func(state *ipc.State) { s.traps.current.Load().Changed(state) }),
+		StateChanged: host.OnTransition(s.transition),
+	}
+}
+
+func (s *SNMP) transition(state *ipc.State) {
+	if agent := s.traps.current.Load(); agent != nil {
+		agent.Changed(state)
+	} else {
+		s.history.Changed(state) // a reload may turn SNMP on
 	}
 }
 
