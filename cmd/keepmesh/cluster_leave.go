@@ -163,7 +163,7 @@ func (d *departure) readStatus() error {
 		return nil
 	}
 	c := daemon(d.cmd)
-	awaitStatus(d.cmd.Context(), c, electionTime, func(s *status.Status) bool { return s.Quorum.Have || !d.host.IsMember() })
+	awaitStatus(d.cmd.Context(), c, electionTime, func(s *status.Status) bool { return s.Quorum.Have || !d.host.IsMember(s) })
 	s, err := c.StatusForDecision(d.cmd.Context())
 	d.status = &s
 	return err

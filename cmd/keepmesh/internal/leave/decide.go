@@ -39,7 +39,7 @@ func (h *Host) Facts(name string, s *status.Status) (f Facts, err error) {
 	dir, served := h.Mesh.DataDir, h.Served()
 	f = Facts{
 		Name: name, Status: s, HasMeshFile: aside.Exists(h.MeshFile),
-		IsMember: h.IsMember(), IsCopy: cluster.IsCopy(dir), WasSoleMember: cluster.IsSoleMember(dir),
+		IsMember: h.IsMember(s), IsCopy: cluster.IsCopy(dir), WasSoleMember: cluster.IsSoleMember(dir),
 		HasDeparted: cluster.ServedAtDeparture(dir) != nil,
 		HasOwnFile:  h.HasOwnFile(), OwnFileCompetes: h.OwnFileCompetes(served),
 		OwnFileSharesAddress: h.ownFileClaims(served, addressesOf),
@@ -50,10 +50,12 @@ func (h *Host) Facts(name string, s *status.Status) (f Facts, err error) {
 	return f, err
 }
 
-// IsMember reports whether the cluster still counts on this node.
-func (h *Host) IsMember() bool {
+// IsMember reports whether the cluster still counts on this node. s is nil unless a daemon runs with a mesh.
+func (h *Host) IsMember(s *status.Status) bool {
 	dir := h.Mesh.DataDir
-	return cluster.HasVoted(dir) && !cluster.WasRemoved(dir) && !cluster.IsCopy(dir)
+	// A new member follows the leader a moment before it records its admission on disk.
+	wasAdmitted := cluster.HasVoted(dir) || (s != nil && s.Quorum.Have)
+	return wasAdmitted && !cluster.WasRemoved(dir) && !cluster.IsCopy(dir)
 }
 
 func (f *Facts) hasLeft() bool     { return f.Status == nil && !f.HasMeshFile }

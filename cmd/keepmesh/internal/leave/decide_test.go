@@ -75,3 +75,15 @@ func TestRepeatedLeave(t *testing.T) {
 		}
 	}
 }
+
+// The daemon records its admission on disk a moment after `cluster join` has returned.
+func TestLeaveRightAfterAJoin(t *testing.T) {
+	g := member(t, "", "")
+	for hasMajority, want := range map[bool]Removal{true: ByItself, false: NoRemoval} {
+		f, err := find(t, g).Facts("lb4", &status.Status{Node: "lb4", Quorum: status.Quorum{Have: hasMajority, Voters: 3}})
+		must(t, err)
+		if p, err := Decide(&f, false); err != nil || p.Removal != want {
+			t.Errorf("hasMajority is %t: got %+v and %v", hasMajority, p, err)
+		}
+	}
+}
