@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -41,4 +42,38 @@ func TestTwoMastersSettleAndRaiseAnAlarm(t *testing.T) {
 	released := lab.Now()
 	w.eventually("the survivor's announcement", func() bool { return w.announced(released, "n1", mustAddr(pairVIP)) > 1 }, first.Output)
 	w.eventually("the alarm to end", func() bool { return !reports(a, b) }, first.Output)
+}
+
+// The instances on a port probe one after the other, so the last of 30 gets its turn after more than 30 s.
+func TestSurvivorAnnouncesManyInstancesTogether(t *testing.T) {
+	t.Parallel()
+	const instances = 30
+	w := newWorld(t)
+	a, b := w.host("n1", "eth0", "10.9.0.1/24"), w.host("n2", "eth0", "10.9.0.2/24")
+	for _, h := range []*lab.Host{a, b} {
+		w.run(h, "nft", "table ip filtered { chain in { type filter hook input priority 0; ip protocol 112 drop; }; }")
+	}
+	vip := func(n int) string { return fmt.Sprint("10.9.0.", 100+n) }
+	config := func(priority int) string {
+		var text strings.Builder
+		for n := range instances {
+			text.WriteString(quick(fmt.Sprint("VI_", n), n+1, priority, "garp_master_delay 0", vip(n)+"/24"))
+		}
+		return text.String()
+	}
+	first := w.keepmesh(a, config(200))
+	w.holds(vip(instances-1), "n1")
+	w.pass(2 * time.Second)
+	w.keepmesh(b, config(100))
+	w.eventually("the second master", func() bool { return w.announced(0, "n2", mustAddr(vip(instances-1))) > 0 }, first.Output)
+	w.pass(3 * time.Second)
+
+	w.run(b, "nft", "delete table ip filtered")
+	released := lab.Now()
+	w.pass(10 * time.Second)
+	for n := range instances {
+		if w.announced(released, "n1", mustAddr(vip(n))) == 0 {
+			t.Errorf("n1 has not announced %s", vip(n))
+		}
+	}
 }
