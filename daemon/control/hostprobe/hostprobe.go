@@ -25,6 +25,10 @@ const (
 	MinSilence = 50 * time.Millisecond
 	// ReplyTimeout is enough for the kernel of a busy host to reply.
 	ReplyTimeout = 3 * MinSilence
+	// MaxLateness is how late a timer may fire without a stall. The process's timer slack is up to 10 ms.
+	MaxLateness = 15 * time.Millisecond
+	// attempts is how often each address is tried within a timeout, since packets may be lost.
+	attempts = 4
 )
 
 // Port connects to all addresses of a host in parallel and returns the best result.
@@ -46,22 +50,21 @@ func IsSilent(ctx context.Context, addrs []netip.AddrPort, timeout time.Duration
 		if isUp(ctx, addrs, timeout) {
 			return false
 		}
-		if time.Since(began) < timeout+QuickWait/8 {
+		if time.Since(began) < timeout+MaxLateness {
 			break
 		}
 	}
 	return true
 }
 
-// isUp reports whether a host accepts or refuses a connection at any of its addresses. Each address
-// is tried twice, since a packet may be lost.
+// isUp reports whether a host accepts or refuses a connection at any of its addresses.
 func isUp(ctx context.Context, addrs []netip.AddrPort, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	signs := make(chan bool, 2*len(addrs))
+	signs := make(chan bool, attempts*len(addrs))
 	for _, a := range addrs {
-		for _, delay := range []time.Duration{0, timeout / 2} {
-			time.AfterFunc(delay, func() {
+		for n := range time.Duration(attempts) {
+			time.AfterFunc(n*timeout/attempts, func() {
 				sign := connect(ctx, a)
 				signs <- sign == status.Answers || sign == status.Refuses
 			})
