@@ -8,8 +8,11 @@ const rangeMS = () => $("range").value * 3600e3;
 // Until the user picks a range, the last hour is loaded and fitRange picks one.
 let rangeIsPicked = false;
 const loadedRangeMS = () => rangeIsPicked ? rangeMS() : 3600e3;
-// timelineKey tells apart the instances of one name by their order in a list.
-const timelineKey = (list, x, field) => `${x[field]} ${list.filter(other => other[field] == x[field]).indexOf(x)}`;
+// timelineKey returns an instance's name. Further instances of that name also get their number in the list.
+function timelineKey(list, x, field) {
+  const number = list.filter(other => other[field] == x[field]).indexOf(x);
+  return number ? `${x[field]}\n${number}` : x[field];
+}
 const stretchesOf = i => timelines.get(timelineKey(cluster.instances, i, "name")) || [];
 const stretchKey = (i, x) => `${i.name} ${x.node} ${x.from}`;
 const selectedStretch = i => stretchesOf(i).find(x => stretchKey(i, x) == selected.stretch);
