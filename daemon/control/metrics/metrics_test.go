@@ -181,7 +181,7 @@ Open TCP port 7981 to Prometheus in each node's firewall. Other hosts then get t
 
 **Never forward the Unix socket to the network,** as with socat. Each client would get root's rights on the whole API, and could reload or reconfigure the node.
 
-Give each cluster or pair a job whose name starts with keepmesh; the alert rules and the dashboard tell them apart by it. Within a job, each virtual router needs an instance name of its own, or they report two holders. The ` + "`instance`" + ` labels give the alerts the hosts' names.
+Give each cluster or pair a job whose name starts with keepmesh; the alert rules and the dashboard tell them apart by it. Within a job, each virtual router needs an instance name of its own, or they report two holders. The ` + "`instance`" + ` labels give the alerts the hosts' names. Copy the rules beside prometheus.yml, because Prometheus ignores a missing rule file.
 
 ` + "```yaml" + `
 rule_files:
