@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -47,24 +48,31 @@ func Port(ctx context.Context, addrs []netip.AddrPort) status.Sign {
 func IsSilent(ctx context.Context, addrs []netip.AddrPort, timeout time.Duration) bool {
 	for range 2 {
 		began := time.Now()
-		if isUp(ctx, addrs, timeout) {
+		isUp, hasStalled := probe(ctx, addrs, timeout)
+		if isUp {
 			return false
 		}
-		if time.Since(began) < timeout+MaxLateness {
+		if !hasStalled && time.Since(began) < timeout+MaxLateness {
 			break
 		}
 	}
 	return true
 }
 
-// isUp reports whether a host accepts or refuses a connection at any of its addresses.
-func isUp(ctx context.Context, addrs []netip.AddrPort, timeout time.Duration) bool {
+// probe reports whether a host accepts or refuses a connection at any of its addresses. hasStalled means
+// that the timeout passed before the second attempt, so the first may not have been sent either.
+func probe(ctx context.Context, addrs []netip.AddrPort, timeout time.Duration) (isUp, hasStalled bool) {
+	began := time.Now()
+	var isLate atomic.Bool
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	signs := make(chan bool, attempts*len(addrs))
 	for _, a := range addrs {
 		for n := range time.Duration(attempts) {
 			time.AfterFunc(n*timeout/attempts, func() {
+				if n == 1 && time.Since(began) >= timeout {
+					isLate.Store(true)
+				}
 				sign := connect(ctx, a)
 				signs <- sign == status.Answers || sign == status.Refuses
 			})
@@ -72,10 +80,10 @@ func isUp(ctx context.Context, addrs []netip.AddrPort, timeout time.Duration) bo
 	}
 	for range cap(signs) {
 		if <-signs {
-			return true
+			return true, false
 		}
 	}
-	return false
+	return false, isLate.Load()
 }
 
 // connect makes one connection attempt. It keeps a duplicate of the socket, so that it can ask the

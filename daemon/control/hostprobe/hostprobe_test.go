@@ -43,7 +43,7 @@ func TestHostIsUpWhileItsDaemonIsBusy(t *testing.T) {
 		t.Fatal(err)
 	}
 	host := []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(at.(*unix.SockaddrInet4).Port))}
-	if !isUp(t.Context(), host, time.Minute) {
+	if isUp, _ := probe(t.Context(), host, time.Minute); !isUp {
 		t.Error("the host counts as down because nothing accepts the connection")
 	}
 	// With a full backlog the kernel drops new connections, which looks like a dead host.
@@ -54,11 +54,11 @@ func TestHostIsUpWhileItsDaemonIsBusy(t *testing.T) {
 		}
 		defer c.Close()
 	}
-	if isUp(t.Context(), host, 50*time.Millisecond) {
+	if isUp, _ := probe(t.Context(), host, 50*time.Millisecond); isUp {
 		t.Error("the host counts as up although nothing replies")
 	}
 	unix.Close(fd)
-	if !isUp(t.Context(), host, time.Minute) {
+	if isUp, _ := probe(t.Context(), host, time.Minute); !isUp {
 		t.Error("the host counts as down although it refuses the connection")
 	}
 }
