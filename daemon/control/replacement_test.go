@@ -207,8 +207,14 @@ func TestARestoredSnapshotOverwritesNoPeer(t *testing.T) {
 		// The alarm's advice brings the lost write back.
 		_, err := peer.client.Recover(f.t.Context())
 		must(f.t, err)
-		must(f.t, restored.client.Reset(f.t.Context(), true))
-		must(f.t, successor.client.Reset(f.t.Context(), true))
+		f.shutDown(restored, successor)
+		for _, m := range []*machine{restored, successor} {
+			const typing = 5 * time.Second
+			time.Sleep(typing)
+			f.boot(m)
+			time.Sleep(typing)
+			must(f.t, m.client.Reset(f.t.Context(), true))
+		}
 		f.awaitHealth()
 	})
 }
