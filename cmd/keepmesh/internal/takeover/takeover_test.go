@@ -388,6 +388,17 @@ func TestTakeoverBackObeysKeepalivedsVerdictOnAnExport(t *testing.T) {
 	}
 }
 
+func TestTakeoverBackAcceptsScriptsWithoutScriptSecurity(t *testing.T) {
+	const violation = "SECURITY VIOLATION - scripts are being executed but script_security not enabled."
+	h := newHost(t, "")
+	h.expect(t, h.forward(), "", "keepmesh", 1)
+	h.put(config.DefaultFile, hostFile{text: "vrrp_script web {\n script /bin/true\n#keepmesh: url tcp://127.0.0.1:80\n}\n", mode: 0o644})
+	h.verdict = violation + "\nUnknown keyword 'bogus'"
+	h.expect(t, h.back(), "would not run the whole file", "keepmesh", 1)
+	h.verdict = violation
+	h.expect(t, h.back(), "", "keepalived", 2)
+}
+
 func TestTakeoverLiftsOnlyTheVendorsRealtimeBan(t *testing.T) {
 	h := newHost(t, "")
 	h.put(vendorUnit, hostFile{text: vendorText + "RestrictRealtime=true\n", mode: 0o644})
