@@ -2,10 +2,13 @@ package api
 
 import (
 	"crypto/tls"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // maxConnections limits the open connections of each TCP listener.
@@ -23,10 +26,10 @@ var (
 	apiLimits = requestLimits{headerBytes: 64 << 10, readTimeout: time.Minute}
 )
 
-func newLimitedServer(routes http.Handler, limits requestLimits) *http.Server {
+func newLimitedServer(log *slog.Logger, routes http.Handler, limits requestLimits) *http.Server {
 	open := &connLimiter{conns: map[net.Conn]connState{}}
 	return &http.Server{
-		Handler: routes, ConnState: open.track, MaxHeaderBytes: limits.headerBytes,
+		Handler: link.LogPanics(log, routes), ConnState: open.track, MaxHeaderBytes: limits.headerBytes,
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: limits.readTimeout, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
 	}
 }

@@ -23,7 +23,7 @@ func (s *Server) ListenForMetrics(at netip.AddrPort, beside *Listener) *MetricsL
 	s.addOpenRoutes(routes)
 	s.healthRoutes(routes)
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &MetricsListener{at: at, beside: beside, server: newLimitedServer(routes, metricsLimits), cancel: cancel}
+	l := &MetricsListener{at: at, beside: beside, server: newLimitedServer(s.log, routes, metricsLimits), cancel: cancel}
 	go s.keepServing(ctx, l.server, at, beside.secure, func(err error) {
 		if err != nil {
 			s.log.Warn("cannot listen on metrics_listen, will retry; free the port, or change it and reload", "address", at, "err", err)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -32,7 +33,7 @@ func openPort(t *testing.T) (isAccepted func(request []byte) bool) {
 	writeTokens(t, dir, threeTokens)
 	routes := listening(newServer(new(fakeNode)), config.Mesh{DataDir: dir})
 	server := httptest.NewUnstartedServer(nil)
-	server.Config = newLimitedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server.Config = newLimitedServer(slog.Default(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/v1/") {
 			w.Header().Set("Is-Api", "yes")
 		}
