@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
 	"github.com/keepmesh/keepmesh/lab/cloud"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // cloudRecoveryBound is how soon after the last fault a healthy node serves an address that cannot move.
@@ -103,7 +104,12 @@ func (c *cloudFleet) admitsOutage() {
 	c.t.Helper()
 	s := c.cluster(c.node(2), "report a new holder", func(s *status.Status) bool {
 		i := found(s)
-		return i != nil && i.Owner != "" && i.Owner != "n1"
+		if i == nil || i.Owner == "" || i.Owner == "n1" {
+			return false
+		}
+		// Until the provider's first reply, the new holder can only say that the address is unconfirmed.
+		awaitsReply := i.Cloud != nil && len(i.Cloud.Places) == 0 && s.Service.Reason == reasoncode.TakeoverUnverified
+		return !awaitsReply
 	})
 	if s.Service.State != status.NotServed {
 		c.t.Errorf("the provider sends the clients to n1, and the verdict is %+v: %s", s.Service, brief(&s))
