@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -34,6 +35,23 @@ func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
 		}
 		if text == old && !strings.Contains(out.String(), "192.0.2.2") {
 			t.Errorf("the missing address is not named: %s", &out)
+		}
+	}
+}
+
+// The command can read the file that it replaces, and its output has passwords.
+func TestAdvisedExportReadsTheWholeFileAndStaysPrivate(t *testing.T) {
+	const text = "vrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
+	pushed := pushedVersion{number: 3, text: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, nodeID: "lb1"}
+	for _, v := range []pushedVersion{{}, pushed} {
+		file := filepath.Join(t.TempDir(), "keepalived.conf")
+		script := "umask 022; echo own > " + file + "; keepmesh() { cat " + file + "; }; " + exportCommand(v, file)
+		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", script, err, out)
+		}
+		got, _ := os.ReadFile(file)
+		if st, err := os.Stat(file); err != nil || st.Mode() != 0o600 || string(got) != "own\n" {
+			t.Errorf("version %d: the file has %q (%v, %v), want its text with mode 0600", v.number, got, st, err)
 		}
 	}
 }

@@ -101,13 +101,7 @@ const maxListedChanges = 10
 
 // checkExported fails if keepalived would not run the pushed version from file, and lists the differences.
 func checkExported(w io.Writer, v pushedVersion, file string) error {
-	export := fmt.Sprintf("keepmesh config show --effective --secrets > %s", file)
-	if v.number == 0 { // the command reads the file, which the shell must not truncate first
-		export += fmt.Sprintf(".new && mv %s.new %[1]s", file)
-	}
-	if v.worksAsWritten() {
-		export = fmt.Sprintf("keepmesh config show --secrets > %s", file) // keeps the comments
-	}
+	export := exportCommand(v, file)
 	if st, err := os.Stat(file); err != nil || st.Size() == 0 {
 		return fmt.Errorf("keepalived has no configuration here; write it with `%s`, then run this again", export)
 	}
@@ -136,6 +130,16 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 		return nil
 	}
 	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with `%s` and run this again, or add --anyway", file, v.number, export)
+}
+
+// exportCommand returns the shell command that writes keepalived's file. It must not truncate the file first,
+// because config show reads it if nothing was pushed or no daemon runs.
+func exportCommand(v pushedVersion, file string) string {
+	show := "keepmesh config show --effective --secrets"
+	if v.worksAsWritten() {
+		show = "keepmesh config show --secrets" // keeps the comments
+	}
+	return fmt.Sprintf("(umask 077; %s > %s.new) && mv %[2]s.new %[2]s", show, file)
 }
 
 // checkBuiltIns fails if keepalived would lose a built-in check, or could not run its script.
