@@ -39,13 +39,19 @@ func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
 	}
 }
 
-// The command can read the file that it replaces, and its output has passwords.
+// The command can read the file that it replaces, and its output has passwords. The file may be a link.
 func TestAdvisedExportReadsTheWholeFileAndStaysPrivate(t *testing.T) {
 	const text = "vrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
 	pushed := pushedVersion{number: 3, text: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, nodeID: "lb1"}
 	for _, v := range []pushedVersion{{}, pushed} {
 		file := filepath.Join(t.TempDir(), "keepalived.conf")
-		script := "umask 022; echo own > " + file + "; keepmesh() { cat " + file + "; }; " + exportCommand(v, file)
+		if err := os.Symlink("managed.conf", file); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(file, []byte("own\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		script := "umask 022; keepmesh() { cat " + file + "; }; " + exportCommand(v, file) + "; test -L " + file
 		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", script, err, out)
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -138,6 +139,9 @@ func exportCommand(v pushedVersion, file string) string {
 	show := "keepmesh config show --effective --secrets"
 	if v.worksAsWritten() {
 		show = "keepmesh config show --secrets" // keeps the comments
+	}
+	if target, err := filepath.EvalSymlinks(file); err == nil {
+		file = target // mv would replace a link
 	}
 	return fmt.Sprintf("(umask 077; %s > %s.new) && mv %[2]s.new %[2]s", show, file)
 }
