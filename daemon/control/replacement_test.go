@@ -205,9 +205,9 @@ func TestARestoredSnapshotOverwritesNoPeer(t *testing.T) {
 			f.t.Fatal("the peer was reset")
 		}
 		// The alarm's advice brings the lost write back.
+		f.shutDown(restored, successor)
 		_, err := peer.client.Recover(f.t.Context())
 		must(f.t, err)
-		f.shutDown(restored, successor)
 		for _, m := range []*machine{restored, successor} {
 			const typing = 5 * time.Second
 			time.Sleep(typing)

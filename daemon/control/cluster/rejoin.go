@@ -28,8 +28,8 @@ func (r *tenureRecord) isAheadOf(reply *claimReply) bool {
 
 // aheadText has the other nodes stopped first, because those that still run would admit a reset node again.
 const aheadText = " was replaced by a peer with an older state, as after a restored snapshot, and keeps its own; " +
-	"to continue with that, run `keepmesh cluster recover` on it and stop keepmesh on all other nodes, " +
-	"then start them one at a time and run `keepmesh cluster reset --force` on each; " +
+	"to continue with that, stop keepmesh on all other nodes and run `keepmesh cluster recover` on it, " +
+	"then start the others one at a time and run `keepmesh cluster reset --force` on each; " +
 	"to discard it, run `keepmesh cluster reset --force` on it"
 
 // handleReplacement ends the session of a node that was replaced, and lets it join as a new member.
