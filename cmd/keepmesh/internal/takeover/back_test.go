@@ -45,7 +45,7 @@ func TestAdvisedExportReadsTheWholeFileAndStaysPrivate(t *testing.T) {
 	pushed := pushedVersion{number: 3, text: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, nodeID: "lb1"}
 	for _, v := range []pushedVersion{{}, pushed} {
 		file := filepath.Join(t.TempDir(), "keepalived.conf")
-		if err := os.Symlink("managed.conf", file); err != nil {
+		if err := os.Symlink("managed by git.conf", file); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(file, []byte("own\n"), 0o644); err != nil {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -140,10 +139,8 @@ func exportCommand(v pushedVersion, file string) string {
 	if v.worksAsWritten() {
 		show = "keepmesh config show --secrets" // keeps the comments
 	}
-	if target, err := filepath.EvalSymlinks(file); err == nil {
-		file = target // mv would replace a link
-	}
-	return fmt.Sprintf("(umask 077; %s > %s.new) && mv %[2]s.new %[2]s", show, file)
+	// Without readlink, mv would replace a link.
+	return fmt.Sprintf(`(umask 077; %s > %s.new) && mv %[2]s.new "$(readlink -f %[2]s)"`, show, file)
 }
 
 // checkBuiltIns fails if keepalived would lose a built-in check, or could not run its script.
