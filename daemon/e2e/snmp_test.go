@@ -49,9 +49,10 @@ func newMaster(t *testing.T) *master {
 	return m
 }
 
+// start runs a daemon of net-snmp. Its default directory, /var/lib/snmp, would be the machine's.
 func (m *master) start(argv ...string) *lab.Proc {
 	m.t.Helper()
-	p, err := m.h.Start(lab.Cmd{Argv: argv})
+	p, err := m.h.Start(lab.Cmd{Argv: argv, Env: []string{"SNMP_PERSISTENT_DIR=/run/snmp"}})
 	return m.started(m.h, p, err)
 }
 
