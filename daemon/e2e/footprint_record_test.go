@@ -43,7 +43,7 @@ var hostProbes = map[string]string{
 	"nftables":  `nft list tables | cut -d ' ' -f 2-`,
 	"interface": `ip -o link | awk -F '[:@] *' '{ print $2 }'`,
 	"route":     `ip rule; ip route show table all | grep -v '^local\|^broadcast'`,
-	"file":      `find /run /tmp /var/tmp /dev/shm /etc /var/lib -newer /run/footprint ! -type d 2>/dev/null`,
+	"file":      `find /run /tmp /var/tmp /dev/shm /etc /var/lib -path /run/.lab -prune -o -newer /run/footprint ! -type d -print 2>/dev/null`,
 	"process": `for p in $(pgrep ^keep); do
 		grep -q '^VmLck:[[:space:]]*[1-9]' /proc/$p/status && echo locked memory
 		ps -L -o cls=,rtprio=,ni= -p $p | awk '$1 != "TS" { print "SCHED_" $1, $2 } $1 == "TS" && $3 != 0 { print "nice", $3 }'

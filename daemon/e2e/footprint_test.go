@@ -145,9 +145,18 @@ func (f *fleet) footprintNode(n int, scenario string) *member {
 		f.write(m.Host, gossipKey, 0o600, keyText)
 	}
 	f.run(m.Host, "sh", "-ec", `mkdir /run/bin; touch /run/bin/keepmesh; mount --bind "$0" /run/bin/keepmesh
-		for dir in /tmp /var/tmp /dev/shm; do mount -t tmpfs tmpfs $dir; done; touch /run/footprint`, binary)
+		for dir in /tmp /var/tmp /dev/shm; do mount -t tmpfs tmpfs $dir; done`, binary)
+	f.run(m.Host, "sh", "-ec", separateWrites)
+	f.run(m.Host, "touch", "/run/footprint")
 	return m
 }
+
+// separateWrites covers the machine's files, to which the host's /etc and /var/lib link, with overlays.
+// What the host writes there then appears in /run/written, and what the machine writes does not.
+const separateWrites = `for dir in /etc /var/lib; do
+	mkdir -p /run/written$dir /run/overlay$dir
+	mount -t overlay -o lowerdir=/run/.lab$dir,upperdir=/run/written$dir,workdir=/run/overlay$dir overlay /run/.lab$dir
+done`
 
 func footprintCommand(scenario string) []string {
 	if scenario == "keepalived" {
