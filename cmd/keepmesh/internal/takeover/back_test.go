@@ -39,25 +39,47 @@ func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
 	}
 }
 
-// The command can read the file that it replaces, and its output has passwords. The file may be a link.
-func TestAdvisedExportReadsTheWholeFileAndStaysPrivate(t *testing.T) {
-	const text = "vrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
-	pushed := pushedVersion{number: 3, text: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, nodeID: "lb1"}
-	for _, v := range []pushedVersion{{}, pushed} {
-		file := filepath.Join(t.TempDir(), "keepalived.conf")
-		if err := os.Symlink("managed by git.conf", file); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, []byte("own\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		script := "umask 022; keepmesh() { cat " + file + "; }; " + exportCommand(v, file) + "; test -L " + file
-		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v: %s", script, err, out)
-		}
-		got, _ := os.ReadFile(file)
-		if st, err := os.Stat(file); err != nil || st.Mode() != 0o600 || string(got) != "own\n" {
-			t.Errorf("version %d: the file has %q (%v, %v), want its text with mode 0600", v.number, got, st, err)
+// The command can read the file that it writes. Others may manage that file, through a link or its owner.
+func TestAdvisedExportRewritesTheFileInPlace(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "keepalived.conf")
+	if err := errors.Join(os.Symlink("managed by git.conf", file), os.WriteFile(file, []byte("own\n"), 0o640)); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := os.Stat(file)
+	runExport(t, "cat "+file+"; echo more", file)
+	after, _ := os.Stat(file)
+	got, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "managed by git.conf"))
+	if !os.SameFile(before, after) || after.Mode() != before.Mode() || string(got) != "own\nmore\n" {
+		t.Errorf("got %q in %+v, want both lines in %+v", got, after, before)
+	}
+}
+
+// The export has passwords.
+func TestAdvisedExportCreatesOnePrivateFile(t *testing.T) {
+	dir := t.TempDir()
+	runExport(t, "echo secret", filepath.Join(dir, "keepalived.conf"))
+	files, _ := filepath.Glob(filepath.Join(dir, "*"))
+	if st, err := os.Stat(filepath.Join(dir, "keepalived.conf")); err != nil || st.Mode() != 0o600 || len(files) != 1 {
+		t.Errorf("got %v (%v, %v), want one file with mode 0600", files, st, err)
+	}
+}
+
+// runExport runs the advised command, with the shell code show in the place of keepmesh.
+func runExport(t *testing.T, show, file string) {
+	t.Helper()
+	script := "umask 022; keepmesh() { " + show + "; }; " + exportCommand(pushedVersion{}, file)
+	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+// Without a daemon, config show prints the host's own file, so the export would change nothing.
+func TestExportOfAStoredVersionAsksForTheDaemon(t *testing.T) {
+	for _, v := range []pushedVersion{{}, {isFromDisk: true}, {number: 3}, {number: 3, isFromDisk: true}} {
+		v.text = config.File(repository + "/deploy/examples/three-nodes.conf")
+		err := checkExported(io.Discard, v, filepath.Join(t.TempDir(), "missing.conf"))
+		if want := v.isFromDisk && v.number > 0; err == nil || strings.Contains(err.Error(), "while keepmesh is running") != want {
+			t.Errorf("%+v: got %v", v, err)
 		}
 	}
 }

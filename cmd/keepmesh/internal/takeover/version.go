@@ -27,7 +27,8 @@ type pushedVersion struct {
 	text   config.Source
 	nodeID string // selects the @id lines
 	// chosen has the interfaces that the daemon has chosen for subnets; nil if it does not run.
-	chosen map[string]string
+	chosen     map[string]string
+	isFromDisk bool // the daemon has not replied
 
 	keepalivedID string         // selects them in keepalived's file; empty for the host name
 	keepalived   config.Release // the version that would read that file
@@ -59,7 +60,8 @@ func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error)
 	if err != nil {
 		return pushedVersion{}, fmt.Errorf("cannot read the active configuration (%w); --anyway switches without comparing it", err)
 	}
-	return pushedVersion{number: t.Mark.Version, text: t.Source, nodeID: config.ReadingID(t.Source, m.NodeName, disk.ReadAs(), disk.Others()...)}, nil
+	nodeID := config.ReadingID(t.Source, m.NodeName, disk.ReadAs(), disk.Others()...)
+	return pushedVersion{number: t.Mark.Version, text: t.Source, nodeID: nodeID, isFromDisk: true}, nil
 }
 
 // model returns the version as this host runs it, or nil if it cannot be read.
@@ -101,13 +103,16 @@ const maxListedChanges = 10
 
 // checkExported fails if keepalived would not run the pushed version from file, and lists the differences.
 func checkExported(w io.Writer, v pushedVersion, file string) error {
-	export := exportCommand(v, file)
+	export := "`" + exportCommand(v, file) + "`"
+	if v.number > 0 && v.isFromDisk {
+		export += " while keepmesh is running" // or config show prints the file
+	}
 	if st, err := os.Stat(file); err != nil || st.Size() == 0 {
-		return fmt.Errorf("keepalived has no configuration here; write it with `%s`, then run this again", export)
+		return fmt.Errorf("keepalived has no configuration here; write it with %s, then run this again", export)
 	}
 	own, problems := config.Load(config.File(file), config.Options{NodeID: v.keepalivedID, Keepalived: v.keepalived})
 	if own == nil {
-		return fmt.Errorf("%s; write the file with `%s`", problems[0], export)
+		return fmt.Errorf("%s; write the file with %s", problems[0], export)
 	}
 	err := checkBuiltIns(own)
 	if own.HasSubnets() {
@@ -117,7 +122,7 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 		err = fmt.Errorf("keepalived %s would give the script at %s other arguments", v.keepalived, problems[at].Pos)
 	}
 	if err != nil {
-		return fmt.Errorf("nothing was done because %w. Export the configuration with `%s` and run this again, or add --anyway", err, export)
+		return fmt.Errorf("nothing was done because %w. Export the configuration with %s and run this again, or add --anyway", err, export)
 	}
 	if v.number == 0 {
 		return nil
@@ -129,7 +134,7 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 	if !writeSwitch(w, file, withScriptsOf(own, pushed), own) {
 		return nil
 	}
-	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with `%s` and run this again, or add --anyway", file, v.number, export)
+	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with %s and run this again, or add --anyway", file, v.number, export)
 }
 
 // exportCommand returns the shell command that writes keepalived's file. It must not truncate the file first,
@@ -139,8 +144,8 @@ func exportCommand(v pushedVersion, file string) string {
 	if v.worksAsWritten() {
 		show = "keepmesh config show --secrets" // keeps the comments
 	}
-	// Without readlink, mv would replace a link.
-	return fmt.Sprintf(`(umask 077; %s > %s.new) && mv %[2]s.new "$(readlink -f %[2]s)"`, show, file)
+	// Unlike mv, cat keeps the file's owner and mode, a link to it, and a bind mount.
+	return fmt.Sprintf("(umask 077; %s > %s.new && cat %[2]s.new > %[2]s) && rm %[2]s.new", show, file)
 }
 
 // checkBuiltIns fails if keepalived would lose a built-in check, or could not run its script.
