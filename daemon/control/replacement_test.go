@@ -206,8 +206,15 @@ func TestARestoredSnapshotOverwritesNoPeer(t *testing.T) {
 		}
 		// The alarm's advice brings the lost write back.
 		f.shutDown(restored, successor)
+		time.Sleep(time.Minute)
+		if alarms := membershipAlarms(peer); !strings.Contains(alarms, "cluster recover") {
+			f.t.Fatalf("the advice has gone after its first step: %s", alarms)
+		}
 		_, err := peer.client.Recover(f.t.Context())
 		must(f.t, err)
+		if alarms := membershipAlarms(peer); strings.Contains(alarms, "older state") {
+			f.t.Fatalf("the alarm has outlived the recovery: %s", alarms)
+		}
 		for _, m := range []*machine{restored, successor} {
 			const typing = 5 * time.Second
 			time.Sleep(typing)

@@ -19,7 +19,7 @@ func (m *Member) Alarms() []status.Alarm {
 		out = append(out, *advice)
 	}
 	if m.isAhead.Load() && !raft.Quorum {
-		out = append(out, status.NewAlarm(status.OfMesh, m.cfg.NodeName+aheadText).Because(status.CauseNewerRelease))
+		out = append(out, status.NewAlarm(status.OfMesh, aheadText(m.cfg.NodeName)).Because(status.CauseNewerRelease))
 	}
 	if alarm := m.renewalAlarm.Load(); alarm != nil {
 		out = append(out, *alarm)

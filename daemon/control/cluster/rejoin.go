@@ -27,10 +27,12 @@ func (r *tenureRecord) isAheadOf(reply *claimReply) bool {
 }
 
 // aheadText has the other nodes stopped first, because those that still run would admit a reset node again.
-const aheadText = " was replaced by a peer with an older state, as after a restored snapshot, and keeps its own; " +
-	"to continue with that, stop keepmesh on all other nodes and run `keepmesh cluster recover` on it, " +
-	"then start the others one at a time and run `keepmesh cluster reset --force` on each; " +
-	"to discard it, run `keepmesh cluster reset --force` on it"
+func aheadText(node string) string {
+	return node + " was replaced by a peer with an older state, as after a restored snapshot, and keeps its own; " +
+		"to continue with that, stop keepmesh on all other nodes and run `keepmesh cluster recover` on " + node + ", " +
+		"then start the others one at a time and run `keepmesh cluster reset --force` on each; " +
+		"to discard it, run `keepmesh cluster reset --force` on " + node
+}
 
 // handleReplacement ends the session of a node that was replaced, and lets it join as a new member.
 func (mgr *Manager) handleReplacement(m *Member) {

@@ -105,7 +105,7 @@ func (m *Member) hasLostVote(waited time.Duration) bool {
 		return false
 	}
 	// The leader may have stopped replicating to this node before it sent the change.
-	verdict := m.removedElsewhere()
+	verdict, _ := m.removedElsewhere()
 	return verdict.Removed && !verdict.IsServer
 }
 
@@ -164,7 +164,10 @@ func (m *Member) checkRemoved() {
 	case hasLeader && rand.IntN(alive) >= 3*foreign: // sample, so that one foreign node does not make everybody ask
 		return
 	default:
-		verdict = m.removedElsewhere()
+		var hasReply bool
+		if verdict, hasReply = m.removedElsewhere(); !hasReply {
+			return // isAhead stays, because its alarm advises stopping the others
+		}
 	}
 	record := m.tenure.read()
 	m.isAhead.Store(record.isAheadOf(&verdict))
@@ -180,7 +183,7 @@ func (m *Member) checkRemoved() {
 }
 
 // removedElsewhere asks a random sample of members whether they have removed this node.
-func (m *Member) removedElsewhere() claimReply {
+func (m *Member) removedElsewhere() (verdict claimReply, hasReply bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
 	transport := m.port.HTTPTransport()
@@ -192,8 +195,9 @@ func (m *Member) removedElsewhere() claimReply {
 		return host.Get[claimReply](ctx, transport, n.Addr.String(), claimPath)
 	}) {
 		if err == nil && s.Removed {
-			return s
+			return s, true
 		}
+		hasReply = hasReply || err == nil
 	}
-	return claimReply{}
+	return claimReply{}, hasReply
 }
