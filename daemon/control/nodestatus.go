@@ -84,12 +84,11 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 	if m != nil {
 		n.UUID = host.PlainID(m.UUID())
 		n.KeyIDs = m.KeyIDs()
-		n.Voters = namedVoters(m.Raft().Status().Servers, &view, snap.VoterStates)
-		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
 		servers := m.Raft().Status().Servers
+		n.Voters = namedVoters(servers, &view, snap.VoterStates)
+		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
 		view.Seeds = withoutSilentMembers(view.Seeds, servers)
-		isSingle := len(servers) == 1 && m.Config().BootstrapExpect == 1
-		isComplete := isSingle || m.IsSoleSurvivor()
+		isComplete := len(servers) == 1 && (m.Config().BootstrapExpect == 1 || m.IsSoleSurvivor())
 		n.Alarms = append(n.Alarms, cluster.StatusSeedAlarms(view, len(servers) > 0, isComplete, time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/syncgroups"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // groupService keeps the sync groups of all nodes consistent.
@@ -41,6 +42,10 @@ func (s *groupService) yieldPartial(snap *ipc.Snapshot) {
 	}
 	self := status.Node{Name: m.Config().NodeName, Instances: snap.Instances, Groups: snap.Groups, Config: s.p.configStatus()}
 	groups := syncgroups.Read(hostAdapter{s.p}, s.p.log)
-	hasQuorum := len(groups) > 0 && m.Raft().Status().Quorum // the status is too costly for every snapshot
-	s.p.overrides.set(host.Group, s.yielder.Overrides(&self, groups, m.Gossip().View(), hasQuorum))
+	var view mesh.View
+	hasQuorum := false
+	if len(groups) > 0 { // both are too costly for every snapshot
+		view, hasQuorum = m.Gossip().View(), m.Raft().Status().Quorum
+	}
+	s.p.overrides.set(host.Group, s.yielder.Overrides(&self, groups, view, hasQuorum))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -41,9 +42,10 @@ func (c *claimant) isKeptOut(waited time.Duration, both bool) bool {
 }
 
 func (m *Member) claimantAlarms() (out []status.Alarm) {
-	view := m.mesh.View()
+	currentView := sync.OnceValue(m.mesh.View) // most clusters have no claimant
 	m.claimants.Range(func(uuid, v any) bool {
 		c := v.(claimant)
+		view := currentView()
 		n, known := view.Find(uuid.(string))
 		if known && n.Boot == c.start || time.Since(c.at) > claimantTTL {
 			m.claimants.Delete(uuid) // it was admitted, as after a rename, or has stopped asking
