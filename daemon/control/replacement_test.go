@@ -212,17 +212,21 @@ func TestARestoredSnapshotOverwritesNoPeer(t *testing.T) {
 		}
 		_, err := peer.client.Recover(f.t.Context())
 		must(f.t, err)
-		if alarms := membershipAlarms(peer); strings.Contains(alarms, "older state") {
-			f.t.Fatalf("the alarm has outlived the recovery: %s", alarms)
-		}
 		for _, m := range []*machine{restored, successor} {
 			const typing = 5 * time.Second
 			time.Sleep(typing)
 			f.boot(m)
 			time.Sleep(typing)
 			must(f.t, m.client.Reset(f.t.Context(), true))
+			f.awaitReady(m)
 		}
 		f.awaitHealth()
+		f.crash(restored)
+		f.crash(successor)
+		time.Sleep(time.Minute)
+		if alarms := membershipAlarms(peer); strings.Contains(alarms, "older state") {
+			f.t.Errorf("the alarm has returned in a later outage: %s", alarms)
+		}
 	})
 }
 

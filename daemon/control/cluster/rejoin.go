@@ -27,11 +27,12 @@ func (r *tenureRecord) isAheadOf(reply *claimReply) bool {
 }
 
 // aheadText has the other nodes stopped first, because those that still run would admit a reset node again.
+// So would one that starts while the previous one is still joining.
 func aheadText(node string) string {
 	return node + " was replaced by a peer with an older state, as after a restored snapshot, and keeps its own; " +
 		"to continue with that, stop keepmesh on all other nodes and run `keepmesh cluster recover` on " + node + ", " +
-		"then start the others one at a time and run `keepmesh cluster reset --force` on each; " +
-		"to discard it, run `keepmesh cluster reset --force` on " + node
+		"then, on one other node at a time, start keepmesh, run `keepmesh cluster reset --force`, and wait until that node has joined; " +
+		"to discard it, except for a newer configuration, run `keepmesh cluster reset --force` on " + node
 }
 
 // handleReplacement ends the session of a node that was replaced, and lets it join as a new member.

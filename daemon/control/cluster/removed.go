@@ -143,6 +143,9 @@ func (m *Member) checkRemoved() {
 		return
 	}
 	s := m.raft.Status()
+	if s.Quorum {
+		m.isAhead.Store(false) // it has recovered
+	}
 	alive, foreign := 1, 0
 	knowsCluster := s.State != consensus.StateForming
 	for _, p := range m.peers() {
@@ -170,8 +173,9 @@ func (m *Member) checkRemoved() {
 		}
 	}
 	record := m.tenure.read()
-	m.isAhead.Store(record.isAheadOf(&verdict))
-	if !verdict.Removed || m.isAhead.Load() {
+	isAhead := record.isAheadOf(&verdict)
+	m.isAhead.Store(isAhead && !s.Quorum)
+	if !verdict.Removed || isAhead {
 		return
 	}
 	switch {
