@@ -89,6 +89,19 @@ func TestVerdictFromBeforeTheRepairIsNoAlarm(t *testing.T) {
 	}
 }
 
+// After a repair, a backup's claim can be refused before the holder's next advert arrives.
+func TestRefusedClaimIsNoAlarmWhileTheNodesRejoin(t *testing.T) {
+	for returned, want := range map[string]bool{"lb1": false, "lb2": false, "w": true} {
+		s := withWitness()
+		s.inst("lb2").Verdict, s.inst("lb2").VerdictText = "leased", "lb1 has the lease for the address"
+		s.inst("lb2").VerdictCode = reasoncode.VerdictNoLease
+		s.Returned = []string{returned}
+		if s.hasAlarm(status.CauseBackupWaits) != want {
+			t.Errorf("%s has returned: got %q", returned, Assemble(s.Input).Warnings)
+		}
+	}
+}
+
 func TestNoClaimAboutWhatAnUnreachableHolderHears(t *testing.T) {
 	s := firewalled().sees("lb2", "02:00:00:00:00:02")
 	s.inst("lb1").State, s.inst("lb1").Heard = "MASTER", nil
