@@ -32,8 +32,11 @@ func testRemovedNodeIsReportedOnlyIfItHasNotLeft(t *testing.T) {
 	if strings.Contains(staying.logs.String(), "node lb3 (") {
 		t.Error("lb3 is reported before it could end its session")
 	}
-	time.Sleep(departureTime)
 	for _, n := range []*node{stopped, running} {
+		// Not a wait, in which a missed probe could make lb1 forget the node that has only seemed to stop.
+		member.mu.Lock()
+		member.members[n.id.UUID()].refusedSince = time.Now().Add(-departureTime)
+		member.mu.Unlock()
 		if err := (&delegate{member.Mesh}).NotifyAlive(n.list.LocalNode()); err == nil {
 			t.Errorf("%s is admitted after its removal", n.id.Name())
 		}
