@@ -93,7 +93,7 @@ func TestDumpsNameVirtualInterfacesAsKeepalived(t *testing.T) {
 		w.readyToDump(a, program, "VI_2")
 		w.signal(p, sigUSR1)
 		var lines strings.Builder
-		for line := range strings.Lines(w.text(a, "/tmp/keepalived.data", `(?s)Interfaces >.*vrrp.52`)) {
+		for line := range strings.Lines(w.text(a, "/tmp/keepalived.data", `(?s)Interfaces >(.*created by keepalived){3}`)) {
 			if shown.MatchString(line) {
 				lines.WriteString(line)
 			}
