@@ -259,11 +259,16 @@ func TestSuccessorWaitsForAStalledControlProcess(t *testing.T) {
 				f.allVote()
 				before, control := len(f.notes()), f.pid(n1, pidMesh)
 				f.freeze(n1, control)
+				frozen := lab.Now()
 				c.begin(f, n1)
 				f.holds(fleetVIP)
 				f.pass(time.Second)
 				f.still(fleetVIP)
 				f.thaw(n1, control)
+				// After the limit, a takeover is correct, and its alarm would make the next case time out.
+				if stopped := lab.Now() - frozen; t.Failed() && stopped > timing.DemotionTimeout {
+					t.Fatalf("%s: the test stopped the control process for %v, but a successor waits only %v", c.name, stopped, timing.DemotionTimeout)
+				}
 				f.primary("n2")
 				var got []string
 				for _, n := range f.notes()[before:] {
