@@ -19,7 +19,7 @@ import (
 type Result struct {
 	Code     int            // the exit status, 0 to 255, when no other field is set
 	Signal   syscall.Signal // what killed the script, or 0
-	TimedOut bool           // the time limit had passed, however it then ended
+	TimedOut bool           // it was running after the time limit, however it then ended
 	Stopped  bool           // the daemon itself ended it, by Terminate or Close
 	Err      error          // why it could not be started
 }
@@ -280,6 +280,9 @@ func (r *Run) timeUp() {
 			r.giveUpLocked(Result{TimedOut: true, Err: ErrNotStarted})
 		}
 		return
+	}
+	if r.signaled == 0 && exited(r.pid, unix.WNOHANG) {
+		return // the daemon was stalled and has yet to reap it, so its own result counts
 	}
 	r.timedOut = !r.stopped
 	if r.signaled == syscall.SIGTERM {
