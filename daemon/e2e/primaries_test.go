@@ -247,8 +247,8 @@ func warnsOfOverdueScripts(s *status.Status) bool {
 }
 
 // The holder's control process is stopped for a second, which is several leases under quick.
+// It must then start a script within two more seconds, so no other lab may saturate the CPUs.
 func TestSuccessorWaitsForAStalledControlProcess(t *testing.T) {
-	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
 	for _, speed := range []string{"quick", "vrrp"} {
 		t.Run(speed, func(t *testing.T) {
