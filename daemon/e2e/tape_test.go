@@ -36,6 +36,8 @@ type garp struct {
 	At   time.Duration
 	Host string
 	Addr netip.Addr
+	// IsUnicast marks the reply of a kernel that has the address to another host's announcement. No client sees it.
+	IsUnicast bool
 }
 
 func newTape(t *testing.T, l *lab.Lab) *tape {
@@ -68,7 +70,8 @@ func (p *tape) take(f lab.Frame) {
 	if isAdvert {
 		p.adverts = append(p.adverts, heard{f.At, f.Host, f.Iface, a})
 	} else {
-		p.garps = append(p.garps, garp{f.At, f.Host, arp.Sender})
+		const groupBit = 1 // of the destination's first byte
+		p.garps = append(p.garps, garp{f.At, f.Host, arp.Sender, f.Bytes[0]&groupBit == 0})
 	}
 	close(p.changed)
 	p.changed = make(chan struct{})
@@ -163,13 +166,13 @@ func (p *tape) announced(after time.Duration, host string, addr netip.Addr) int 
 	return n
 }
 
-// lastAnnouncer returns the host that has sent the last gratuitous ARP for an address, or "".
+// lastAnnouncer returns the host that has broadcast the last gratuitous ARP for an address, or "".
 func (p *tape) lastAnnouncer(addr netip.Addr) (host string) {
 	p.sniffer.Flush()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, g := range p.garps {
-		if g.Addr == addr {
+		if g.Addr == addr && !g.IsUnicast {
 			host = g.Host
 		}
 	}
