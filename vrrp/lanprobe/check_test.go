@@ -247,3 +247,53 @@ func TestSilenceIsFoundOnALossyLANWithAnyInterval(t *testing.T) {
 		}
 	}
 }
+
+// The gateway has replied shortly before a complaint, and the host that the complaint names is silent.
+func TestResultSaysUntilWhenAReplyIsReused(t *testing.T) {
+	r := newRig()
+	r.state = vrrp.Active
+	test := func(named ...netip.Addr) *veto.LANTested {
+		r.Test(r.now, r.in, &veto.TestLAN{Within: 150 * time.Millisecond, Hosts: named})
+		r.run(200 * time.Millisecond)
+		return last[*veto.LANTested](t, r)
+	}
+	r.hosts[gateway] = otherMAC
+	if got := test(); got.Outcome != veto.TestPassed || got.ReusedUntil != 0 {
+		t.Fatalf("with a new reply: %+v", got)
+	}
+	r.hosts = nil
+	doubtful := test(netip.MustParseAddr("10.0.0.3"))
+	if doubtful.Outcome != veto.TestPassed || doubtful.ReusedUntil == 0 {
+		t.Fatalf("with an earlier reply: %+v", doubtful)
+	}
+	r.run(doubtful.ReusedUntil.Sub(r.now))
+	if got := test(); got.Outcome != veto.TestFailed {
+		t.Errorf("after that reply has expired: %+v, with probes of %v", got, r.targets())
+	}
+}
+
+// Other probes have spent most of the reserve, and the only host that may reply is the last candidate.
+func TestThoroughTestProbesAllNeighbours(t *testing.T) {
+	client := netip.MustParseAddr("10.0.0.9")
+	for name, c := range map[string]struct {
+		edit func(*rig)
+		want veto.TestOutcome
+	}{
+		"the last one replies":     {func(r *rig) { r.hosts[client] = otherMAC }, veto.TestPassed},
+		"nobody replies":           {func(*rig) {}, veto.TestFailed},
+		"no more probes can leave": {func(r *rig) { r.refuses = true }, veto.TestImpossible},
+	} {
+		r := newRig()
+		r.state, r.known = vrrp.Active, []netip.Addr{gateway, client}
+		for range reserve - 1 {
+			r.probeNeighbour(r.now, "eth0", fromOwn, gateway)
+		}
+		r.run(200 * time.Millisecond)
+		c.edit(r)
+		r.Test(r.now, r.in, &veto.TestLAN{Within: 100 * time.Millisecond, IsThorough: true})
+		r.run(5 * time.Second)
+		if got := last[*veto.LANTested](t, r); got.Outcome != c.want {
+			t.Errorf("%s: got the outcome %v after probes of %v, want %v", name, got.Outcome, r.targets(), c.want)
+		}
+	}
+}

@@ -93,6 +93,8 @@ type TestLAN struct {
 	Round  uint64
 	Within time.Duration
 	Hosts  []netip.Addr
+	// IsThorough allows the result to be some seconds late. The test fails only if it has probed all neighbours.
+	IsThorough bool
 }
 
 // TestSend asks the caller whether the kernel would accept an advert now, without sending one that

@@ -171,6 +171,9 @@ type LANTested struct {
 	Reached []netip.Addr // those of TestLAN.Hosts that have replied
 	// Unprobed are those of TestLAN.Hosts for which no probe could be sent.
 	Unprobed []netip.Addr
+	// ReusedUntil is set if the test has passed by a reply from before its start, so that the port may have died
+	// since. A test that starts at this time or later cannot use that reply.
+	ReusedUntil vrrp.Instant
 }
 
 func (*Tick) event()          {}

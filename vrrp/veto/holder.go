@@ -62,6 +62,7 @@ type complaint struct {
 	hostsNonce uint64       // the nonce of the complaint that named them
 	testRound  uint64       // the LAN test that probes them; 0: none does yet
 	apartNonce uint64       // the nonce that this node answered with SendApart
+	retestAt   vrrp.Instant // when a LAN test must confirm that answer; 0: none has to
 }
 
 // reset is called when the VRRP state changes. Being shut and the hold-off outlive that.
@@ -151,8 +152,11 @@ func (m *Machine) detectRival(now vrrp.Instant, p *member, e *Advert) {
 	if m.state != vrrp.Active || p == nil || e.Priority == 0 || now.Sub(m.activeAt) <= 2*m.interval {
 		return
 	}
-	acrossSplit := e.Wire == vrrp.Mesh && p.ignored && p.apart
-	if acrossSplit || Outranks(e.Priority, e.Source, m.priority, m.source) {
+	if acrossSplit := e.Wire == vrrp.Mesh && p.isApart(); acrossSplit {
+		m.confirmSplit(now, p)
+		return
+	}
+	if Outranks(e.Priority, e.Source, m.priority, m.source) {
 		return
 	}
 	persists := h.rivalAt != 0 && now.Sub(h.rivalAt) <= 4*m.interval

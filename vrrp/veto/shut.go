@@ -26,13 +26,18 @@ const minShutTest = 400 * time.Millisecond
 const resultTimeout = 5 * time.Second
 
 func (m *Machine) startTest(now vrrp.Instant, within time.Duration) {
-	l := &m.lan
-	if l.running {
-		return
+	if !m.lan.running {
+		m.requestTest(now, &TestLAN{Within: within})
 	}
+}
+
+// requestTest completes and emits a request. No test may be running.
+func (m *Machine) requestTest(now vrrp.Instant, a *TestLAN) {
+	l := &m.lan
 	l.complaint = false
-	l.running, l.round, l.end = true, m.nextNonce(), now.Add(within)
-	m.emit(&TestLAN{Round: l.round, Within: within, Hosts: m.hostsToProbe(l.round)})
+	l.running, l.round, l.end = true, m.nextNonce(), now.Add(a.Within)
+	a.Round, a.Hosts = l.round, m.hostsToProbe(l.round)
+	m.emit(a)
 }
 
 // testForComplaint makes a master test its LAN, and release the address if nothing replies.
@@ -84,8 +89,11 @@ func (m *Machine) tested(now vrrp.Instant, e *LANTested) {
 
 // complainant returns the member for whose sake a master has tested its LAN, or nil.
 func (m *Machine) complainant() *member {
-	if p := m.find(func(p *member) bool { return p.complaint.pending }); p != nil || !m.links.Lost {
+	if p := m.find(func(p *member) bool { return p.complaint.pending }); p != nil {
 		return p
+	}
+	if !m.links.Lost {
+		return m.find((*member).isApart)
 	}
 	return m.find(func(p *member) bool { return p.fitAt >= m.holder.fitAskedAt })
 }

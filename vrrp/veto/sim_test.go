@@ -66,6 +66,9 @@ type simNode struct {
 	sentMesh vrrp.Instant
 	verdicts []Verdict
 	alarms   []string
+
+	tests       []TestLAN
+	reusesUntil vrrp.Instant // until then its LAN tests pass by an earlier reply
 }
 
 type sim struct {
@@ -438,6 +441,10 @@ func (n *simNode) obey(a Action) {
 		if _, ok := n.probeLAN(); ok {
 			res.Outcome = TestPassed
 		}
+		if n.s.now < n.reusesUntil {
+			res.Outcome, res.ReusedUntil = TestPassed, n.reusesUntil
+		}
+		n.tests = append(n.tests, *a)
 		for _, host := range a.Hosts {
 			if slices.Contains(n.hosts(), host) {
 				res.Reached = append(res.Reached, host)

@@ -70,6 +70,7 @@ func (m *Machine) replyToComplaints(now vrrp.Instant, e *LANTested) {
 			again = true
 		default:
 			k.pending, k.apartNonce = false, k.nonce
+			k.retestAt = e.ReusedUntil
 			m.markApart(p, hosts[0])
 			m.emit(&SendApart{To: p.id, Nonce: k.nonce, Host: hosts[0]})
 		}
@@ -79,9 +80,23 @@ func (m *Machine) replyToComplaints(now vrrp.Instant, e *LANTested) {
 	}
 }
 
+// confirmSplit repeats the LAN test once if the split was found with an earlier reply. A port that has died since
+// that reply looks the same. The backup has not waited for this, because it takes over in either case. So
+// the test can be thorough, which it must be where most neighbours are on the other part.
+func (m *Machine) confirmSplit(now vrrp.Instant, p *member) {
+	if k := &p.complaint; k.retestAt != 0 && now >= k.retestAt && !m.lan.running {
+		k.retestAt = 0
+		m.requestTest(now, &TestLAN{Within: m.interval / 2, IsThorough: true})
+		m.lan.complaint = true
+	}
+}
+
+// isApart reports whether the member is ignored because it is on another part of the LAN.
+func (p *member) isApart() bool { return p.ignored && p.apart }
+
 // markApart ignores a member on another part of the LAN, until the LAN carries its adverts again.
 func (m *Machine) markApart(p *member, host netip.Addr) {
-	if !p.ignored || !p.apart {
+	if !p.isApart() {
 		p.ignored, p.apart = true, true
 		m.emit(&Alarm{Kind: SplitAlarm, Self: m.cfg.Self, Node: p.id, Address: host})
 	}

@@ -75,6 +75,44 @@ func TestEachPartOfASplitLANIsServed(t *testing.T) {
 	}
 }
 
+// The holder's port dies just after a neighbour has replied, so its first test finds a split LAN.
+func TestDeadPortIsNotLeftAsASplit(t *testing.T) {
+	s := settled(t, true)
+	holder := s.nodes[0]
+	holder.reusesUntil = s.now.Add(5 * sec)
+	s.lanOK = func(from, to int) bool { return from != 0 && to != 0 }
+	s.run(4 * sec)
+	s.wantHolder("lb1+lb2")
+	s.run(4 * sec)
+	s.wantHolder("lb2")
+	const want = "lb1 released the address and entered FAULT, because lb2 cannot reach it on the LAN"
+	if !slices.Contains(holder.alarms, want) {
+		t.Errorf("alarms %q, want %q", holder.alarms, want)
+	}
+	s.lanOK = yes
+	s.run(10 * sec)
+	s.wantHolder("lb1")
+}
+
+// A split that rests on an earlier reply costs the holder one more test, and any other split none.
+func TestSplitIsConfirmedOnce(t *testing.T) {
+	for reuses, want := range map[bool]int{false: 0, true: 1} {
+		s := settled(t, true)
+		holder := s.nodes[0]
+		if reuses {
+			holder.reusesUntil = s.now.Add(6 * sec)
+		}
+		s.split(0)
+		s.run(5 * sec)
+		holder.tests = nil
+		s.run(30 * sec)
+		s.wantHolder("lb1+lb2")
+		if len(holder.tests) != want || reuses && !holder.tests[0].IsThorough {
+			t.Errorf("an earlier reply was used: %v; got the further tests %+v, want %d thorough ones", reuses, holder.tests, want)
+		}
+	}
+}
+
 // A node of higher priority that starts on its part of a split LAN takes nothing from the other
 // part.
 func TestBetterNodeStartsOnItsPartOfASplitLAN(t *testing.T) {
