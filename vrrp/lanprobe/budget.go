@@ -176,10 +176,11 @@ func (p *port) takeTurn(now vrrp.Instant, t *turn, period, delay time.Duration) 
 // target is what is known about one probed address.
 type target struct {
 	probeHistory
-	fromZero bool         // the last probe came from 0.0.0.0
-	floating bool         // it was probed as a floating address
-	heard    vrrp.Instant // its last packet of any kind
-	macs     [][6]byte    // that have replied to the last answered probe
+	fromZero   bool         // the last probe came from 0.0.0.0
+	floating   bool         // it was probed as a floating address
+	heard      vrrp.Instant // its last packet of any kind
+	sentBefore vrrp.Instant // the probe before the last one; 0: none
+	macs       [][6]byte    // that have replied to the last answered probe
 }
 
 func (l *lan) target(now vrrp.Instant, a netip.Addr) *target {
@@ -226,6 +227,7 @@ func (m *Machine) sendProbe(now vrrp.Instant, dev string, from sender, to netip.
 	copy(p.sent[:], p.sent[1:])
 	p.sent[reserve-1] = at // now may be older
 	t := m.lanOf(dev).target(now, to)
+	t.sentBefore = t.sent
 	t.probed(now)
 	t.fromZero = from == fromZero && to.Is4()
 	t.floating = from == fromZero && !m.isMemberSource(to)

@@ -291,9 +291,32 @@ func TestThoroughTestProbesAllNeighbours(t *testing.T) {
 		r.run(200 * time.Millisecond)
 		c.edit(r)
 		r.Test(r.now, r.in, &veto.TestLAN{Within: 100 * time.Millisecond, IsThorough: true})
-		r.run(5 * time.Second)
+		r.run(time.Minute)
 		if got := last[*veto.LANTested](t, r); got.Outcome != c.want {
 			t.Errorf("%s: got the outcome %v after probes of %v, want %v", name, got.Outcome, r.targets(), c.want)
+		}
+	}
+}
+
+// One lost reply must not fail the test, and the longest list of neighbours must fit into its time.
+func TestThoroughTestProbesEachNeighbourTwice(t *testing.T) {
+	r := newRig()
+	r.state = vrrp.Active
+	for n := range byte(maxNeighbours) {
+		r.known = append(r.known, netip.AddrFrom4([4]byte{10, 0, 0, 10 + n}))
+		r.Receive(r.now, &Packet{Dev: "eth0", Address: netip.AddrFrom4([4]byte{10, 0, 0, 30 + n})})
+		member := &Member{Node: veto.NodeID{3, n}, Sources: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 0, 50 + n})}, LastHeard: r.now}
+		r.SetMembers(r.self, append(r.members, member))
+	}
+	neighbours := r.candidates(r.now, r.in)
+	r.Test(r.now, r.in, &veto.TestLAN{Within: 100 * time.Millisecond, IsThorough: true})
+	r.run(time.Minute)
+	if got := last[*veto.LANTested](t, r); got.Outcome != veto.TestFailed || len(neighbours) != maxNeighbours+maxKnown {
+		t.Errorf("got the outcome %v with %d neighbours", got.Outcome, len(neighbours))
+	}
+	for _, a := range neighbours {
+		if probes := slices.DeleteFunc(r.targets(), func(b netip.Addr) bool { return b != a }); len(probes) < minMisses {
+			t.Errorf("%s got %d probes", a, len(probes))
 		}
 	}
 }

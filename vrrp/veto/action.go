@@ -93,9 +93,12 @@ type TestLAN struct {
 	Round  uint64
 	Within time.Duration
 	Hosts  []netip.Addr
-	// IsThorough allows the result to be some seconds late. The test fails only if it has probed all neighbours.
+	// IsThorough allows the test to take up to ThoroughTime. It fails only if it has probed each neighbour twice.
 	IsThorough bool
 }
+
+// ThoroughTime bounds a thorough TestLAN. The first reply ends it.
+const ThoroughTime = 20 * time.Second
 
 // TestSend asks the caller whether the kernel would accept an advert now, without sending one that
 // others could hear. The LANTested must be the next event.

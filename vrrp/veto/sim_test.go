@@ -67,8 +67,9 @@ type simNode struct {
 	verdicts []Verdict
 	alarms   []string
 
-	tests       []TestLAN
-	reusesUntil vrrp.Instant // until then its LAN tests pass by an earlier reply
+	tests         []TestLAN
+	reusesUntil   vrrp.Instant // until then its LAN tests pass by an earlier reply
+	thoroughTakes time.Duration
 }
 
 type sim struct {
@@ -450,7 +451,11 @@ func (n *simNode) obey(a Action) {
 				res.Reached = append(res.Reached, host)
 			}
 		}
-		n.s.to(n, a.Within/2, func() { n.toMachine(&res) })
+		takes := a.Within / 2
+		if a.IsThorough {
+			takes += n.thoroughTakes
+		}
+		n.s.to(n, takes, func() { n.toMachine(&res) })
 	case *Shut:
 		n.toRouter(&vrrp.TrackerChanged{ID: "veto", State: vrrp.Down, Cause: a.Reason})
 	case *Reopen:

@@ -87,7 +87,7 @@ func (m *Machine) confirmSplit(now vrrp.Instant, p *member) {
 	if k := &p.complaint; k.retestAt != 0 && now >= k.retestAt && !m.lan.running {
 		k.retestAt = 0
 		m.requestTest(now, &TestLAN{Within: m.interval / 2, IsThorough: true})
-		m.lan.complaint = true
+		m.lan.complaint, m.lan.end = true, now.Add(ThoroughTime)
 	}
 }
 

@@ -113,6 +113,15 @@ func TestSplitIsConfirmedOnce(t *testing.T) {
 	}
 }
 
+func TestHolderWaitsForAThoroughTest(t *testing.T) {
+	s := settled(t, true)
+	holder := s.nodes[0]
+	holder.reusesUntil, holder.thoroughTakes = s.now.Add(5*sec), ThoroughTime
+	s.lanOK = func(from, to int) bool { return from != 0 && to != 0 }
+	s.run(ThoroughTime + 8*sec)
+	s.wantHolder("lb2")
+}
+
 // A node of higher priority that starts on its part of a split LAN takes nothing from the other
 // part.
 func TestBetterNodeStartsOnItsPartOfASplitLAN(t *testing.T) {
