@@ -320,3 +320,15 @@ func TestThoroughTestProbesEachNeighbourTwice(t *testing.T) {
 		}
 	}
 }
+
+func TestThoroughTestOutlastsLostReplies(t *testing.T) {
+	r := newRig()
+	r.state = vrrp.Active
+	r.Test(r.now, r.in, &veto.TestLAN{Within: 100 * time.Millisecond, IsThorough: true})
+	r.run(8 * time.Second)
+	r.hosts[gateway] = otherMAC
+	r.run(time.Minute)
+	if got := last[*veto.LANTested](t, r); got.Outcome != veto.TestPassed {
+		t.Errorf("got the outcome %v after probes of %v, want a pass", got.Outcome, r.targets())
+	}
+}

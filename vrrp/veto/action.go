@@ -93,7 +93,7 @@ type TestLAN struct {
 	Round  uint64
 	Within time.Duration
 	Hosts  []netip.Addr
-	// IsThorough allows the test to take up to ThoroughTime. It fails only if it has probed each neighbour twice.
+	// IsThorough allows the test to take up to ThoroughTime. It fails only after a long silence of all neighbours.
 	IsThorough bool
 }
 
