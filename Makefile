@@ -33,10 +33,10 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 # What is packed carries the time of its commit.
 SOURCE_DATE_EPOCH ?= $(or $(word 1,$(SOURCE)),0)
 
-GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
+GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 LINTER ?= .ci/linter $(GOLANGCI)
 GOFUMPT  := mvdan.cc/gofumpt@v0.12.0
-GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
 # Runs tests that need IPVS in the virtual machine.
 # go splits the argument of -exec at spaces, so the path has quotes of its own.
@@ -113,7 +113,7 @@ unprivileged: ## plain `go test ./...` as nobody, in a copy without git; needs r
 check: format build apidiff lint ## what a commit has to pass: format, build, API compatibility, lint (go vet is a part of it)
 
 # The verdict of the checks depends on the version of Go, and go.mod's toolchain is only a minimum. So
-# they use that toolchain unless this machine's Go is of the same series, such as 1.26.
+# they use that toolchain unless this machine's Go is of the same series, such as 1.27.
 TOOLCHAIN := $(shell sed -n 's/^toolchain //p' go.mod)
 CHECKING = case "$$($(GO) env GOVERSION)" in $(basename $(TOOLCHAIN)).*) ;; *) export GOTOOLCHAIN=$(TOOLCHAIN) ;; esac;
 

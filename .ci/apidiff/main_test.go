@@ -8,7 +8,7 @@ import (
 )
 
 var sample = map[string]string{
-	"go.mod": "module github.com/keepmesh/keepmesh\n\ngo 1.26\n",
+	"go.mod": "module github.com/keepmesh/keepmesh\n\ngo 1.27\n",
 	"doc.go": "// Public: [" + module + "public]\npackage keepmesh\n",
 	"public/p.go": `package public
 import "` + module + `inner"

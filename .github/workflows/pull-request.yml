@@ -25,7 +25,7 @@ jobs:
           - make test-full PARTS=race-packages
     # The tests compare keepmesh with Debian 12's keepalived, and create namespaces.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto

@@ -19,7 +19,7 @@ jobs:
       matrix:
         target: [test-release, platforms, older-releases]
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto

@@ -23,7 +23,7 @@ jobs:
           - make soak SOAK=2m SOAK_PARTS=soak-labs
           - make vuln
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/dlclark/regexp2"
+	"github.com/dlclark/regexp2/v2"
 
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -62,7 +62,7 @@ func Compile(expr string, options []string) (*Pattern, error) {
 		return nil, fmt.Errorf("regex %q: %w", expr, err)
 	}
 	out := phrase.Either(caseless, "(?i)", "") + string(t.out)
-	full, err := regexp2.Compile(out, regexp2.None)
+	full, err := regexp2.Compile(out, regexp2.OptionMaxBacktrackingStackSize(-1)) // matchLimit bounds the stack
 	if err != nil {
 		return nil, fmt.Errorf("regex %q: %w", expr, err)
 	}
@@ -158,7 +158,7 @@ func (p *Pattern) find(data []byte, start int) (begin, end int, err error) {
 	case m == nil:
 		return -1, 0, nil
 	}
-	return p.bytes(runes[:m.Index]), p.bytes(runes[:m.Index+m.Length]), nil
+	return p.bytes(runes[:m.RuneIndex]), p.bytes(runes[:m.RuneIndex+m.RuneLength]), nil
 }
 
 func (p *Pattern) findLinear(data []byte) (begin, end int) {

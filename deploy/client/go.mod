@@ -1,13 +1,13 @@
 // What the client needs is a module of its own: the daemon's stays small.
 module github.com/keepmesh/keepmesh/deploy/client
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.26.12
+toolchain go1.27.5
 
 tool github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen
 
-require github.com/oapi-codegen/runtime v1.10.0
+require github.com/oapi-codegen/runtime v1.11.1
 
 require (
 	github.com/apapsch/go-jsonmerge/v2 v2.0.0 // indirect

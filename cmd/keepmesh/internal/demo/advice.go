@@ -16,7 +16,7 @@ import (
 // dockerRun starts a container in which the demo works. Docker's AppArmor profile forbids mounts, and
 // git refuses another user's checkout.
 const dockerRun = "docker run --rm -it --cap-add NET_ADMIN --cap-add NET_RAW --cap-add SYS_ADMIN --cap-add SYS_NICE --cap-add IPC_LOCK " +
-	`--security-opt apparmor=unconfined -e GOFLAGS=-buildvcs=false -v "$PWD":/src -w /src golang:1.26`
+	`--security-opt apparmor=unconfined -e GOFLAGS=-buildvcs=false -v "$PWD":/src -w /src golang:1.27`
 
 // cannotRun explains why no lab can be built, and what works instead.
 func (opt Options) cannotRun(cause error) error {
