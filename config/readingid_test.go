@@ -52,7 +52,7 @@ func TestLinesOnlyForOtherNodes(t *testing.T) {
 		"@lb1 vrrp_instance A {\n@lb1 }\n@lb2 global_defs {\n@lb2 }\n": "[lb1 lb2]",
 		"@^lb1 global_defs {\n@^lb1 }\n":                               "[]",
 		"@vm global_defs {\n@vm }\n@lb1 global_defs {\n@lb1 }\n":       "[]",
-		"global_defs {\n}\n":                                           "[]",
+		"global_defs {\n}\n": "[]",
 	} {
 		c, problems := Load(Bundle{Name: "c", Files: []BundleFile{{Path: "c", Text: text}}}, Options{NodeID: "vm"})
 		if got := fmt.Sprint(c.ForOthers); got != want {

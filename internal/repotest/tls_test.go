@@ -77,14 +77,14 @@ func TestWeakTLSIsFound(t *testing.T) {
 		"tls.Client(c, &tls.Config{" + sizes + "})":                       true,
 		"tls.Server(c, &tls.Config{MinVersion: tls.VersionTLS13})":        true,
 		"tls.NewListener(l, &tls.Config{" + sizes + "})":                  true,
-		"tls.Client(c, nil)":                                              true,
-		"tls.Dial(n, a, nil)":                                             true,
-		"new(tls.Config)":                                                 true,
-		"http.Get(u)":                                                     true,
-		"http.DefaultClient.Do(r)":                                        true,
-		"&http.Client{}":                                                  true,
-		"&http.Transport{}":                                               true,
-		"mailer.StartTLS(nil)":                                            true,
+		"tls.Client(c, nil)":       true,
+		"tls.Dial(n, a, nil)":      true,
+		"new(tls.Config)":          true,
+		"http.Get(u)":              true,
+		"http.DefaultClient.Do(r)": true,
+		"&http.Client{}":           true,
+		"&http.Transport{}":        true,
+		"mailer.StartTLS(nil)":     true,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; var _ = "+code, parser.SkipObjectResolution)
 		if err != nil {
