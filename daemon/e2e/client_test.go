@@ -43,7 +43,7 @@ func TestGeneratedClient(t *testing.T) {
 }
 `)
 	if code, out := f.code(client, program, "http://10.7.0.2:9100", token, "/etc/new.conf", fleetName, "10.7.0.200:8001"); code != 0 {
-		t.Fatalf("the client exits with %d:\n%s", code, out)
+		t.Fatalf("the client exits with %d: %q", code, out)
 	}
 	f.holds(fleetVIP, "n2")
 	f.holds(second, "n2")
