@@ -93,7 +93,7 @@ func (p *process) loop(fromGuardian, fromVRRP <-chan received, signals <-chan os
 			ticks++
 			p.tick(ticks)
 		case <-signals:
-			signalDeadline = time.After(signalGracePeriod)
+			signalDeadline = time.After(p.signalGracePeriod())
 		case <-signalDeadline:
 			return p.stop()
 		}
@@ -114,9 +114,14 @@ func (p *process) tick(n int) {
 // largeClusterTicks is the number of seconds between routine snapshots in a large cluster.
 const largeClusterTicks = 5
 
-// signalGracePeriod is how long the process waits for the guardian after a signal. A signal to all
+// signalGracePeriod returns how long the process waits for the guardian after a signal. A signal to all
 // three processes means that the daemon should stop, and the guardian does that in order.
-const signalGracePeriod = time.Second
+func (p *process) signalGracePeriod() time.Duration {
+	if p.cluster.Member() != nil {
+		return ipc.StoppingPatience
+	}
+	return time.Second
+}
 
 func (p *process) handleGuardian(r received) {
 	for s := range xslices.Refs(p.services) {

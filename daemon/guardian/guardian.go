@@ -83,6 +83,7 @@ type Guardian struct {
 	restartPlan  *restartPlan      // of the last successful trial; nil if there is none
 	restartID    uint64            // of the plan to carry out when the loop is idle; 0: none
 	voteHandedOn *ipc.VoteHandedOn // the reply to Stopping; nil until it arrives
+	awaitsVote   bool              // the control process has announced that voteHandedOn takes a while
 	startsAgain  bool              // the daemon is stopping for a restart that is not seamless
 	predecessors *predecessors     // nil unless this guardian has taken over running children
 	// restartProblems lists what has gone wrong in the restart that began this guardian.

@@ -70,7 +70,7 @@ func (g *Guardian) ending() time.Duration {
 		all += handOverTime + prepareTime
 	}
 	if g.version.Control.Mesh != nil {
-		all += voteReplyTime + ipc.MaxVoteHandover + prepareTime
+		all += ipc.StoppingPatience + ipc.MaxVoteHandover + prepareTime
 	}
 	if g.version.VRRP.VotesFile != "" {
 		all += ipc.MaxStopDelay
@@ -120,8 +120,8 @@ func (g *Guardian) bringUpScripts() {
 	}
 }
 
-// voteReplyTime is how long the control process may take to say whether it has a vote to hand on. A
-// hung one delays the stop no further.
+// voteReplyTime is how long the addresses wait for the control process to say whether it has a vote to
+// hand on.
 const voteReplyTime = time.Second
 
 // handOnAddressesAndVote gives up the addresses, and then keeps the node running until its cluster can
@@ -135,12 +135,9 @@ func (g *Guardian) handOnAddressesAndVote() {
 	}
 	g.vrrp.send(&ipc.Message{Stopping: &ipc.Stopping{}}, nil)
 	g.control.send(&ipc.Message{Stopping: &ipc.Stopping{}}, nil)
-	isDelayed := false
 	needsVote := func() bool { return bothRun() && g.voteHandedOn == nil }
-	g.listen(voteReplyTime, needsVote, func(m fromChild, _ error) bool {
-		isDelayed = m.msg != nil && m.msg.StopDelayed != nil
-		return isDelayed
-	})
+	awaitsReply := func() bool { return needsVote() && !g.awaitsVote }
+	g.listenWhile(voteReplyTime, awaitsReply)
 	g.handOver()
 	// The vrrp process may still wait for voters that are starting, and one of them may be the successor.
 	isLastHolder := g.voteHandedOn != nil && g.voteHandedOn.IsLastHolder
@@ -148,8 +145,9 @@ func (g *Guardian) handOnAddressesAndVote() {
 		return
 	}
 	g.vrrp.send(&ipc.Message{Resign: &ipc.Resign{}}, nil)
-	if isDelayed {
-		g.listen(ipc.MaxVoteHandover+prepareTime, needsVote, func(fromChild, error) bool { return false })
+	g.listenWhile(ipc.StoppingPatience-voteReplyTime, awaitsReply)
+	if g.awaitsVote {
+		g.listenWhile(ipc.MaxVoteHandover+prepareTime, needsVote)
 	}
 }
 
@@ -238,7 +236,7 @@ func (g *Guardian) bringUp(c *child) {
 func (g *Guardian) awaitEnd(c *child, limit time.Duration) bool {
 	delayed := func(m fromChild, _ error) bool { return m.msg != nil && m.msg.StopDelayed != nil }
 	if g.listen(limit, c.running, delayed) {
-		g.listen(ipc.MaxStopDelay+limit, c.running, func(fromChild, error) bool { return false })
+		g.listenWhile(ipc.MaxStopDelay+limit, c.running)
 	}
 	return !c.running()
 }
@@ -260,6 +258,11 @@ func (g *Guardian) listen(limit time.Duration, goesOn func() bool, last func(fro
 	return true
 }
 
+// listenWhile is listen without an awaited message.
+func (g *Guardian) listenWhile(limit time.Duration, goesOn func() bool) {
+	g.listen(limit, goesOn, func(fromChild, error) bool { return false })
+}
+
 // hear processes a child's message during shutdown. Nothing new is started, except that the control
 // process may complete its startup.
 func (g *Guardian) hear(m fromChild) error {
@@ -271,6 +274,8 @@ func (g *Guardian) hear(m fromChild) error {
 		}
 		m.child.cause = m.err
 		m.child.ended()
+	case m.child == g.control && m.msg.StopDelayed != nil:
+		g.awaitsVote = true
 	case m.msg.VoteHandedOn != nil:
 		g.voteHandedOn = m.msg.VoteHandedOn
 	case m.child == g.control && (m.msg.Prepared != nil || m.msg.Committed != nil):

@@ -148,3 +148,34 @@ func TestStopGivesUpTheAddressesBeforeTheVote(t *testing.T) {
 		}
 	}
 }
+
+// A busy control process may reply after the addresses have gone. A hung one never does.
+func TestStopWaitsForALateReplyAboutTheVote(t *testing.T) {
+	const handover = 20 * time.Second
+	for name, c := range map[string]struct {
+		reply    time.Duration // until StopDelayed
+		min, max time.Duration // until Stop
+	}{
+		"busy": {3 * time.Second, handover, handover},
+		"hung": {time.Hour, voteReplyTime, 10 * time.Second},
+	} {
+		g := talking(t, func(string, *ipc.Message) []ipc.Message { return nil })
+		synctest.Test(t, func(t *testing.T) {
+			told := make(chan struct{})
+			close(told)
+			g.told, g.messages = told, make(chan fromChild, 2)
+			g.version.Control.Mesh, g.version.Control.Clouds = &config.Mesh{}, nil
+			sendAfter := func(d time.Duration, m *ipc.Message) {
+				timer := time.AfterFunc(d, func() { g.messages <- fromChild{child: g.control, msg: m} })
+				t.Cleanup(func() { timer.Stop() })
+			}
+			sendAfter(c.reply, &ipc.Message{StopDelayed: &ipc.StopDelayed{}})
+			sendAfter(handover, &ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}})
+			began := time.Now()
+			g.handOnAddressesAndVote()
+			if took := time.Since(began); took < c.min || took > c.max {
+				t.Errorf("%s: the handover took %s, want %s to %s", name, took, c.min, c.max)
+			}
+		})
+	}
+}

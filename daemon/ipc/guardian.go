@@ -62,6 +62,11 @@ type Left struct {
 // node's vote, and replies with VoteHandedOn.
 type Stopping struct{}
 
+// StoppingPatience is how long a process of a cluster member waits for Stopping after SIGTERM, and the
+// guardian for a reply to it. A host is busy while it shuts down, and a voter that goes too early can
+// end its cluster's quorum.
+const StoppingPatience = 5 * time.Second
+
 // VoteHandedOn is the reply to Stopping: the cluster does not need this node's vote, or cannot take it.
 type VoteHandedOn struct {
 	// IsLastHolder is set if this node holds addresses, and no other node is ready for any of them.

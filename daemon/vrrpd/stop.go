@@ -74,16 +74,12 @@ func newTicker(interval time.Duration) (int, error) {
 	return fd, nil
 }
 
-// signalGracePeriod is how long a cluster member waits after SIGTERM for the guardian to announce
-// that the whole daemon stops.
-const signalGracePeriod = 500 * time.Millisecond
-
 // leaveAtSignal stops the process after SIGTERM, unless the guardian orders the stop. In a cluster it
 // does, because the node must hand on its addresses and then its vote.
 func (p *process) leaveAtSignal() {
 	if p.cfg.Mesh {
 		isAnnounced := func() bool { return p.stopAnnounced }
-		err := p.when(isAnnounced, voterPollInterval, signalGracePeriod, func(timedOut bool) {
+		err := p.when(isAnnounced, voterPollInterval, ipc.StoppingPatience, func(timedOut bool) {
 			if timedOut {
 				p.leave()
 			}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -13,8 +14,9 @@ import (
 
 const (
 	handoverPoll = 50 * time.Millisecond
-	// leaderlessWait is how long a stop waits for a leader. It covers one election.
-	leaderlessWait = 3 * RaftHeartbeat
+	// leaderlessWait is how long a stop waits for a leader. A follower misses its leader after up to
+	// three timeouts, and each round that elects no leader takes up to two more.
+	leaderlessWait = 10 * RaftHeartbeat
 )
 
 // HasVoteToHandOn reports whether HandOnVote has anything to do. It never blocks, and is safe on nil.
@@ -31,32 +33,47 @@ func (m *Member) HasVoteToHandOn() bool {
 // HandOnVote announces that this node stops, and returns when the others do not need its vote any
 // more, cannot take it, or ctx ends. The node stays a member and votes again after its next start.
 func (m *Member) HandOnVote(ctx context.Context) {
+	handOnVote(ctx, m.raft, m.HasVoteToHandOn, m.log)
+}
+
+// stoppingVoter is the part of consensus.Node that a stop uses.
+type stoppingVoter interface {
+	AnnounceStop(context.Context) error
+	Handover() consensus.Handover
+	Status() consensus.Status
+}
+
+func handOnVote(ctx context.Context, voter stoppingVoter, hasVote func() bool, log *slog.Logger) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	announced := make(chan struct{})
-	go m.announceStop(ctx, announced)
+	go announceStop(ctx, voter, announced)
 	began, led := time.Now(), time.Now()
-	for m.HasVoteToHandOn() && time.Since(led) < leaderlessWait {
+	for hasVote() {
 		select {
 		case <-announced:
-			if m.raft.Handover() == consensus.HandoverDone {
-				m.log.Info("the other voters continue without this node", "took", time.Since(began).Round(time.Millisecond))
+			if voter.Handover() == consensus.HandoverDone {
+				log.Info("the other voters continue without this node", "took", time.Since(began).Round(time.Millisecond))
 				return
 			}
-			if m.raft.Status().Quorum {
+			if voter.Status().Quorum {
 				led = time.Now()
 			}
 		default:
 		}
+		if time.Since(led) >= leaderlessWait {
+			log.Warn("stopping without handing on this node's vote, because no leader replies", "waited", leaderlessWait)
+			return
+		}
 		if !clock.Wait(ctx, handoverPoll) {
-			m.log.Warn("stopping although the other voters still need this node's vote")
+			log.Warn("stopping although the other voters still need this node's vote")
 			return
 		}
 	}
 }
 
-func (m *Member) announceStop(ctx context.Context, announced chan<- struct{}) {
-	for m.raft.AnnounceStop(ctx) != nil {
+func announceStop(ctx context.Context, voter stoppingVoter, announced chan<- struct{}) {
+	for voter.AnnounceStop(ctx) != nil {
 		if !clock.Wait(ctx, handoverPoll) {
 			return
 		}
