@@ -13,6 +13,9 @@ var matchRows = []struct {
 	linear              bool
 }{
 	{"world", "", "hello, world", 7, true},
+	{`(?:\w++)?ok`, "", "status ok", 7, false},
+	{`(?>\d+)*5`, "", "15", 1, false},
+	{`(?>\d+){2}`, "", "12", -1, false},
 	{"a{02}", "", "xaa", 1, true},
 	{"0{00,1}x", "", "a0x", 1, true},
 	{"w.r", "", "hello, world", 7, true},

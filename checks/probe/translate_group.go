@@ -227,6 +227,14 @@ func (t *translation) close() error {
 	return nil
 }
 
+// separateAtomicLoop prepares the last atom for a repetition. regexp2 2.21 merges a loop with an atomic
+// loop directly inside it, which changes the result. An assertion that always holds prevents that.
+func (t *translation) separateAtomicLoop() {
+	if atom := string(t.out[t.atom:]); strings.Contains(atom, "(?>") {
+		t.out = append(t.out[:t.atom], "(?:"+atom+`(?:\b|\B))`...)
+	}
+}
+
 // quantifier reads a repetition. A possessive one becomes an atomic group.
 func (t *translation) quantifier() error {
 	text := t.in[t.at : t.at+1]
@@ -245,6 +253,7 @@ func (t *translation) quantifier() error {
 	}
 	t.at += length
 	atom := t.atom
+	t.separateAtomicLoop()
 	switch {
 	case strings.HasPrefix(t.rest(), "?"):
 		t.at++
