@@ -133,7 +133,7 @@ apidiff: ## compare the public Go API (see doc.go) with the previous release
 		[ $$? = 3 ] && echo "make apidiff did not run, because it needs the history" && [ "$(HA_REQUIRE)" != all ]; \
 	fi
 
-# What golangci-lint 2.12 keeps names files by their full path, and is looked up without it:
+# What golangci-lint keeps names files by their full path, and is looked up without it:
 # checkouts that share its cache are told what is wrong in one that may be gone.
 lint: ## golangci-lint with this repository's settings
 	@.ci/need check

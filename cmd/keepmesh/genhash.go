@@ -44,7 +44,7 @@ func genhashTo(ctx context.Context, args []string, out, problems io.Writer) int 
 }
 
 func genhashUsage(w io.Writer, set *pflag.FlagSet) {
-	fmt.Fprintf(w, "Usage: genhash -s ADDRESS -p PORT -u PATH [OPTIONS]\n%s", set.FlagUsages())
+	fmt.Fprintf(w, "Usage: genhash -s ADDRESS -p PORT -u PATH [OPTIONS]\n%s", withPlainSwitches(set).FlagUsages())
 }
 
 func parseGenhash(args []string) (genhash.Query, *pflag.FlagSet, error) {

@@ -71,6 +71,7 @@ func rootWith(parts ...func() *cobra.Command) *cobra.Command {
 	}
 	answerMisuse(root)
 	root.SetHelpFunc(printHelp)
+	usePlainSwitches(root)
 	return root
 }
 
