@@ -93,7 +93,7 @@ func (p *process) loop(fromGuardian, fromVRRP <-chan received, signals <-chan os
 			ticks++
 			p.tick(ticks)
 		case <-signals:
-			signalDeadline = time.After(p.signalGracePeriod())
+			signals, signalDeadline = nil, time.After(p.signalGracePeriod())
 		case <-signalDeadline:
 			return p.stop()
 		}

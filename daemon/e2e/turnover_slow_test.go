@@ -2,24 +2,34 @@ package e2e
 
 import (
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// A host is busy while it shuts down, so a guardian may see the signal long after its children.
+// A host is busy while it shuts down, so a guardian may see the signal long after its children. Its
+// address must not wait for that, and its vote must.
 func TestVotersWithSlowGuardiansHandOnTheirVotes(t *testing.T) {
 	t.Parallel()
-	const delay = 1500 * time.Millisecond
+	const delay = 3 * time.Second
 	g := newScalingGroup(t, "aws", 3, 1)
 	g.replace(turnover{"all at once, slowly", func(g *scalingGroup, _ *member) {
 		old := slices.Clone(g.live)
 		g.launch(g.size)
 		g.awaitReady()
+		var resumed sync.WaitGroup
+		defer resumed.Wait()
 		for _, m := range old {
 			guardian := m.proc
 			g.signal(guardian, syscall.SIGSTOP)
-			time.AfterFunc(delay, func() { _ = guardian.Signal(syscall.SIGCONT) }) // terminate fails without it
+			resumed.Go(func() {
+				time.Sleep(delay)
+				if holders, err := g.Holders(vipOf(fleetVIP)); err != nil || slices.Contains(holders, m.Name()) {
+					t.Errorf("%s has waited for its guardian: the holders are %v, %v", m.Name(), holders, err)
+				}
+				_ = guardian.Signal(syscall.SIGCONT) // terminate fails without it
+			})
 		}
 		g.terminate(old...)
 	}})

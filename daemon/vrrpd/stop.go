@@ -74,21 +74,35 @@ func newTicker(interval time.Duration) (int, error) {
 	return fd, nil
 }
 
+// resignGracePeriod is how long a cluster member keeps its addresses after SIGTERM, unless the guardian
+// announces that the whole daemon stops. The service may have stopped with the same signal.
+const resignGracePeriod = 500 * time.Millisecond
+
 // leaveAtSignal stops the process after SIGTERM, unless the guardian orders the stop. In a cluster it
 // does, because the node must hand on its addresses and then its vote.
 func (p *process) leaveAtSignal() {
-	if p.cfg.Mesh {
-		isAnnounced := func() bool { return p.stopAnnounced }
-		err := p.when(isAnnounced, voterPollInterval, ipc.StoppingPatience, func(timedOut bool) {
-			if timedOut {
-				p.leave()
-			}
-		})
-		if err == nil {
-			return
-		}
+	if !p.cfg.Mesh {
+		p.leave() // if the whole daemon stops, the guardian removes the gate
+		return
 	}
-	p.leave() // if the whole daemon stops, the guardian removes the gate
+	p.unlessStopIsAnnounced(resignGracePeriod, func() {
+		p.resign()
+		p.unlessStopIsAnnounced(ipc.StoppingPatience-resignGracePeriod, p.leave)
+	})
+}
+
+// unlessStopIsAnnounced calls then after a time without the guardian's Stopping, or at once if it
+// cannot wait.
+func (p *process) unlessStopIsAnnounced(limit time.Duration, then func()) {
+	isAnnounced := func() bool { return p.stopAnnounced }
+	err := p.when(isAnnounced, voterPollInterval, limit, func(timedOut bool) {
+		if timedOut {
+			then()
+		}
+	})
+	if err != nil {
+		then()
+	}
 }
 
 // leave stops the process when another one will follow. The gate stays, to keep leased addresses
