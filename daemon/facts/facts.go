@@ -16,6 +16,7 @@ import (
 	"maps"
 	"sync"
 	"syscall"
+	"unicode/utf8"
 
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -112,7 +113,7 @@ func (s *Set) Record() Record {
 	maps.Copy(record, s.inherited)
 	for key, r := range s.read {
 		value, err := json.Marshal(r.value)
-		if err != nil || bytes.Contains(value, []byte(`\ufffd`)) {
+		if err != nil || bytes.Contains(value, []byte(string(utf8.RuneError))) {
 			continue // JSON has altered a name that is not UTF-8, so the successor must read it again
 		}
 		fact := Fact{Value: value}
