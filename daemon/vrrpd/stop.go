@@ -86,6 +86,7 @@ func (p *process) leaveAtSignal() {
 		return
 	}
 	p.unlessStopIsAnnounced(resignGracePeriod, func() {
+		p.log.Info("giving up the addresses after a signal, and voting on in case the whole daemon stops", "limit", ipc.StoppingPatience)
 		p.resign()
 		p.unlessStopIsAnnounced(ipc.StoppingPatience-resignGracePeriod, p.leave)
 	})
