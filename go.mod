@@ -8,6 +8,9 @@ toolchain go1.27.5
 // and the cloud clients take these settings back: see internal/stricttls.
 godebug (
 	rsa1024min=0
+	// Prefer X25519 to P-384, which doubles the CPU time of an HTTPS check. Early releases of Go 1.27
+	// do not know this setting, so build with the toolchain above.
+	tlsdemote256ecc=0
 	tlsmaxrsasize=16384
 	tlssha1=1
 	x509negativeserial=1

@@ -1,5 +1,6 @@
 // These repeat the godebug lines of go.mod, which `go install ...@VERSION` ignores.
 //go:debug rsa1024min=0
+//go:debug tlsdemote256ecc=0
 //go:debug tlsmaxrsasize=16384
 //go:debug tlssha1=1
 //go:debug x509negativeserial=1

@@ -26,6 +26,7 @@ func TestEveryGodebugSettingIsAccountedFor(t *testing.T) {
 	accounted := []string{
 		"rsa1024min", "tlsmaxrsasize", // stricttls.CheckPeerKeySizes
 		"tlssha1",            // TLS 1.3, or stricttls.RefuseSHA1
+		"tlsdemote256ecc",    // it only reorders key exchanges that Go accepts anyway
 		"x509negativeserial", // a serial number has no bearing on a signature's strength
 	}
 	text, err := os.ReadFile("go.mod")
