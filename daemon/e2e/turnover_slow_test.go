@@ -34,3 +34,18 @@ func TestVotersWithSlowGuardiansHandOnTheirVotes(t *testing.T) {
 		g.terminate(old...)
 	}})
 }
+
+// A member's control process waits a few seconds for the guardian after a signal. A script that
+// signals it until it is gone must not renew that wait.
+func TestRepeatedSignalsEndAControlProcess(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{advert: fast})
+	for _, m := range f.nodes {
+		f.start(m)
+	}
+	f.joined()
+	m := f.node(2)
+	signalled := f.pid(m, pidMesh)
+	f.eventually("the control process to exit", func() bool { return m.Signal(syscall.SIGTERM, signalled) != nil }, m.proc.Output)
+	f.joined()
+}
