@@ -10,13 +10,13 @@
 package facts
 
 import (
-	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"maps"
 	"sync"
 	"syscall"
-	"unicode/utf8"
 
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -112,9 +112,9 @@ func (s *Set) Record() Record {
 	record := make(Record, len(s.read))
 	maps.Copy(record, s.inherited)
 	for key, r := range s.read {
-		value, err := json.Marshal(r.value)
-		if err != nil || bytes.Contains(value, []byte(string(utf8.RuneError))) {
-			continue // JSON has altered a name that is not UTF-8, so the successor must read it again
+		value, err := jsonv2.Marshal(r.value, json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false))
+		if err != nil {
+			continue // JSON cannot hold a name that is not UTF-8, so the successor must read it again
 		}
 		fact := Fact{Value: value}
 		if r.err != nil {

@@ -65,6 +65,7 @@ func TestWhatIsReadAgain(t *testing.T) {
 		"an error":                 {"", fs.ErrPermission, 1},
 		"a hung file system":       {"", fsguard.ErrHung, 3},
 		"a name that is not UTF-8": {"\xe9", nil, 2},
+		"a name with U+FFFD":       {"\ufffd", nil, 1},
 	} {
 		reads := 0
 		first := New(nil)
