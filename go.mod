@@ -8,8 +8,8 @@ toolchain go1.27.5
 // and the cloud clients take these settings back: see internal/stricttls.
 godebug (
 	rsa1024min=0
-	// Prefer X25519 to P-384, which doubles the CPU time of an HTTPS check. Early releases of Go 1.27
-	// do not know this setting, so build with the toolchain above.
+	// P-384 doubles the CPU time of an HTTPS check, so prefer X25519. Unlike the other settings, this
+	// one holds for every connection. Early releases of Go 1.27 lack it, so use the toolchain above.
 	tlsdemote256ecc=0
 	tlsmaxrsasize=16384
 	tlssha1=1
