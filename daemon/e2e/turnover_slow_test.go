@@ -46,6 +46,9 @@ func TestRepeatedSignalsEndAControlProcess(t *testing.T) {
 	f.joined()
 	m := f.node(2)
 	signalled := f.pid(m, pidMesh)
+	if err := m.Signal(syscall.SIGTERM, signalled); err != nil {
+		t.Fatal(err)
+	}
 	f.eventually("the control process to exit", func() bool { return m.Signal(syscall.SIGTERM, signalled) != nil }, m.proc.Output)
 	f.joined()
 }
