@@ -1,6 +1,9 @@
 package main
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -25,6 +28,23 @@ func TestPlanInALogHasArgumentsOnlyOnRequest(t *testing.T) {
 		printChanges(&out, nodes)
 		if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "xanadu") != secrets {
 			t.Errorf("with secrets %t, got:\n%s", secrets, got)
+		}
+	}
+}
+
+func TestPlanInJSONHasArgumentsOnlyOnRequest(t *testing.T) {
+	change := effects.Effects{Changes: []string{`+ script "/bin/true xanadu"`}, Redacted: map[int]string{0: `+ script "/bin/true ..."`}}
+	runDir := fakeDaemon(t, func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(client.ConfigAnswer{Checks: []client.ConfigCheck{{Node: "lb1", Effects: change}}})
+	})
+	for _, secrets := range []bool{false, true} {
+		var out strings.Builder
+		cmd := planCommand()
+		cmd.SetIn(strings.NewReader("global_defs {\n}\n"))
+		cmd.SetOut(&out)
+		cmd.SetArgs([]string{"--json", "--run-dir", runDir, fmt.Sprint("--secrets=", secrets), "-"})
+		if err := cmd.Execute(); err != nil || strings.Contains(out.String(), "xanadu") != secrets {
+			t.Errorf("with secrets %t, got the error %v and:\n%s", secrets, err, &out)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/effects"
@@ -233,17 +234,32 @@ func (c *Client) Configs(ctx context.Context) (Configs, error) {
 
 // ConfigText returns the files of one version of the cluster's configuration.
 func (c *Client) ConfigText(ctx context.Context, version uint64) (*config.Bundle, error) {
-	return get[*config.Bundle](ctx, c.exact(), "/v1/config/text", url.Values{"version": {strconv.FormatUint(version, 10)}})
+	b, err := get[inforce.Bundle](ctx, c.exact(), "/v1/config/text", url.Values{"version": {strconv.FormatUint(version, 10)}})
+	if err != nil {
+		return nil, err
+	}
+	return b.Unpack(), nil
 }
 
 // PlanConfig validates a configuration on all nodes and returns its effects. It changes nothing.
 func (c *Client) PlanConfig(ctx context.Context, p ConfigPush) (ConfigAnswer, error) {
-	return post[ConfigAnswer](ctx, c, "/v1/config/plan", &p)
+	return c.postConfig(ctx, "/v1/config/plan", &p)
 }
 
 // PushConfig starts a push, unless a node rejects the configuration.
 func (c *Client) PushConfig(ctx context.Context, p ConfigPush) (ConfigAnswer, error) {
-	return post[ConfigAnswer](ctx, c, "/v1/config/push", &p)
+	return c.postConfig(ctx, "/v1/config/push", &p)
+}
+
+// postConfig packs a Text that JSON would alter, and sends the request.
+func (c *Client) postConfig(ctx context.Context, path string, p *ConfigPush) (ConfigAnswer, error) {
+	if !utf8.ValidString(p.Text) {
+		if err := p.Pack(); err != nil {
+			return ConfigAnswer{}, err
+		}
+		p.Text = ""
+	}
+	return post[ConfigAnswer](ctx, c, path, p)
 }
 
 // SayConfig sends a command: "confirm" or "abort" for the current push, or "detach" or "release"

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
@@ -46,6 +47,34 @@ type about struct {
 	Name  string   `json:"name"`
 	Dir   string   `json:"dir,omitempty"`
 	Files []string `json:"files"`
+	// Exact repeats the names, without the texts, if one of them is not UTF-8.
+	Exact *Bundle `json:"exact,omitempty"`
+}
+
+// aboutOf returns the metadata of a configuration.
+func aboutOf(b *config.Bundle) about {
+	a := about{Hash: Hash(b), Name: b.Name, Dir: b.Dir}
+	names := &config.Bundle{Name: b.Name, Dir: b.Dir}
+	for _, f := range b.Files {
+		a.Files = append(a.Files, f.Path)
+		names.Files = append(names.Files, config.BundleFile{Path: f.Path})
+	}
+	if NotUTF8(names) != "" || !utf8.ValidString(b.Dir) {
+		a.Exact = new(Pack(names))
+	}
+	return a
+}
+
+// names returns the configuration without its texts.
+func (a *about) names() *config.Bundle {
+	if a.Exact != nil {
+		return a.Exact.Unpack()
+	}
+	b := &config.Bundle{Name: a.Name, Dir: a.Dir}
+	for _, name := range a.Files {
+		b.Files = append(b.Files, config.BundleFile{Path: name})
+	}
+	return b
 }
 
 const outside = "root" // subdirectory for files that are included by absolute path
@@ -91,7 +120,7 @@ func (d Disk) provenVersions() []uint64 {
 
 // Save stores a version atomically, as plain files that only root can read.
 func (d Disk) Save(n uint64, b *config.Bundle) error {
-	a := about{Hash: Hash(b), Name: b.Name, Dir: b.Dir}
+	a := aboutOf(b)
 	if has, err := d.about(n); err == nil && has.Hash == a.Hash {
 		_, err := d.plain(n)
 		_, wrong := d.readCopy(n)
@@ -113,7 +142,6 @@ func (d Disk) Save(n uint64, b *config.Bundle) error {
 		if err != nil {
 			return err
 		}
-		a.Files = append(a.Files, f.Path)
 		file := filepath.Join(tmp, at)
 		for dir := filepath.Dir(file); !dirs[dir]; dir = filepath.Dir(dir) {
 			dirs[dir] = true
@@ -180,9 +208,9 @@ func (d Disk) plain(n uint64) (*config.Bundle, error) {
 	if err != nil {
 		return nil, fmt.Errorf("version %d is not on this disk: %w", n, err)
 	}
-	b := &config.Bundle{Name: a.Name, Dir: a.Dir}
-	for _, name := range a.Files {
-		at, err := place(name)
+	b := a.names()
+	for i, f := range b.Files {
+		at, err := place(f.Path)
 		if err != nil {
 			return nil, err
 		}
@@ -190,7 +218,7 @@ func (d Disk) plain(n uint64) (*config.Bundle, error) {
 		if err != nil {
 			return nil, fmt.Errorf("version %d is not complete on this disk: %w", n, err)
 		}
-		b.Files = append(b.Files, config.BundleFile{Path: name, Text: string(text)})
+		b.Files[i].Text = string(text)
 	}
 	if Hash(b) != a.Hash {
 		return nil, fmt.Errorf("version %d on this disk was modified: %s", n, d.version(n))
@@ -272,14 +300,14 @@ func (d Disk) copyOf(n uint64) string {
 }
 
 type copied struct {
-	Hash   string         `json:"hash"`
-	Bundle *config.Bundle `json:"bundle"`
+	Hash   string  `json:"hash"`
+	Bundle *Bundle `json:"bundle"`
 }
 
 func (d Disk) saveCopy(n uint64, b *config.Bundle) error {
 	var text bytes.Buffer
 	z := gzip.NewWriter(&text)
-	if err := json.NewEncoder(z).Encode(&copied{Hash(b), b}); err != nil {
+	if err := json.NewEncoder(z).Encode(&copied{Hash(b), new(Pack(b))}); err != nil {
 		return err
 	}
 	if err := z.Close(); err != nil {
@@ -305,10 +333,10 @@ func (d Disk) readCopy(n uint64) (*config.Bundle, error) {
 	if err := json.NewDecoder(z).Decode(&c); err != nil {
 		return nil, err
 	}
-	if c.Bundle == nil || Hash(c.Bundle) != c.Hash {
+	if c.Bundle == nil || Hash(c.Bundle.Unpack()) != c.Hash {
 		return nil, fmt.Errorf("%s is damaged", d.copyOf(n))
 	}
-	return c.Bundle, nil
+	return c.Bundle.Unpack(), nil
 }
 
 // tidyCopies removes the copies of deleted versions, except those that are needed.

@@ -56,7 +56,7 @@ func (d Disk) RecordOwnFile(version uint64, path string, id NodeID) error {
 	if c := id.load(config.File(path)); c != nil {
 		own = c.Bundle
 	}
-	text, err := json.Marshal(&own)
+	text, err := json.Marshal(Pack(&own))
 	if err != nil {
 		return err
 	}
@@ -66,9 +66,9 @@ func (d Disk) RecordOwnFile(version uint64, path string, id NodeID) error {
 // originalOwnFile returns the own file as it was when a version arrived, or nil if that is unknown.
 // There is no copy yet if the version was fetched at startup, or stored before capability 7.
 func (d Disk) originalOwnFile(version uint64, path string, id NodeID, own *config.Config) *config.Config {
-	var b config.Bundle
+	var b Bundle
 	if text, err := os.ReadFile(d.ownCopy(version)); err == nil && json.Unmarshal(text, &b) == nil {
-		return id.loadUnlessSame(&b, own)
+		return id.loadUnlessSame(b.Unpack(), own)
 	}
 	stored, err := os.Stat(filepath.Join(d.version(version), "version.json"))
 	if err != nil {

@@ -1,8 +1,6 @@
 package restart
 
 import (
-	"unicode/utf8"
-
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
@@ -25,8 +23,8 @@ type Loaded struct {
 
 	// Written is the text of the files, if an error in it has kept a part of the previous
 	// configuration active. It is nil if Daemon.Config is that text.
-	Written *Bundle  `json:"written,omitempty"`
-	Known   []string `json:"known,omitempty"` // the keys of the errors that have removed nothing
+	Written *inforce.Bundle `json:"written,omitempty"`
+	Known   []string        `json:"known,omitempty"` // the keys of the errors that have removed nothing
 
 	Facts facts.Record `json:"facts,omitempty"`
 	Names facts.Record `json:"names,omitempty"` // iproute2's name files
@@ -48,43 +46,3 @@ const (
 	// HostName stands for a change of the host's name. Releases before capability 10 ignore it.
 	HostName Awaited = "host_name"
 )
-
-// Bundle is a config.Bundle whose JSON keeps every byte.
-type Bundle struct {
-	Name  string       `json:"name"`
-	Dir   string       `json:"dir,omitempty"`
-	Files []BundleFile `json:"files"`
-}
-
-// BundleFile is one file of a Bundle.
-type BundleFile struct {
-	Path string `json:"path"`
-	Text string `json:"text"`
-	Raw  []byte `json:"raw,omitempty"` // the text again if it is not UTF-8, which JSON would alter
-}
-
-// Pack converts a configuration for the handover.
-func Pack(b *config.Bundle) Bundle {
-	packed := Bundle{Name: b.Name, Dir: b.Dir}
-	for _, f := range b.Files {
-		file := BundleFile{Path: f.Path, Text: f.Text}
-		if !utf8.ValidString(f.Text) {
-			file.Raw = []byte(f.Text)
-		}
-		packed.Files = append(packed.Files, file)
-	}
-	return packed
-}
-
-// Unpack reverses Pack.
-func (b *Bundle) Unpack() *config.Bundle {
-	unpacked := &config.Bundle{Name: b.Name, Dir: b.Dir}
-	for _, f := range b.Files {
-		file := config.BundleFile{Path: f.Path, Text: f.Text}
-		if f.Raw != nil {
-			file.Text = string(f.Raw)
-		}
-		unpacked.Files = append(unpacked.Files, file)
-	}
-	return unpacked
-}

@@ -9,6 +9,8 @@ import (
 	"io"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 const (
@@ -24,7 +26,7 @@ const (
 func Pack(b *config.Bundle) ([]byte, error) {
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed) // fails only for an invalid level
-	if err := errors.Join(json.NewEncoder(z).Encode(b), z.Close()); err != nil {
+	if err := errors.Join(json.NewEncoder(z).Encode(inforce.Pack(b)), z.Close()); err != nil {
 		return nil, err
 	}
 	if out.Len() > MaxText {
@@ -37,7 +39,7 @@ const maxUnpacked = 160 << 20 // limit on decompressed bytes; package config rea
 
 // Unpack reverses Pack.
 func Unpack(packed []byte) (*config.Bundle, error) {
-	b := new(config.Bundle)
+	b := new(inforce.Bundle)
 	z, err := gzip.NewReader(bytes.NewReader(packed))
 	if err == nil {
 		err = json.NewDecoder(io.LimitReader(z, maxUnpacked)).Decode(b)
@@ -45,8 +47,14 @@ func Unpack(packed []byte) (*config.Bundle, error) {
 	if err != nil {
 		return nil, fmt.Errorf("unpacking the configuration: %w", err)
 	}
-	return b, nil
+	return b.Unpack(), nil
 }
 
 // Pieces returns into how many pieces a packed configuration is split for the log.
 func Pieces(packed []byte) int { return (len(packed) + PieceSize - 1) / PieceSize }
+
+// EncodingError refuses a file that is not UTF-8, because members from before capability 16 would alter it.
+func EncodingError(file string, members []string) error {
+	return fmt.Errorf("%s is not UTF-8, and the release on %s may replace its bytes; upgrade and start %[2]s first, or convert the file with iconv",
+		file, phrase.Listed(members))
+}

@@ -13,7 +13,7 @@ import (
 func TestInvalidBodyIsExplained(t *testing.T) {
 	mux := http.NewServeMux()
 	Routes(mux, func() (*Pusher, error) { return new(Pusher), nil }, nil)
-	for body, want := range map[string]string{"": "the body is empty", `{"text":7}`: "cannot be a number", "{": "unexpected EOF"} {
+	for body, want := range map[string]string{"": "the body is empty", `{"text":7}`: "cannot be a number", "{": "unexpected EOF", "{\"text\":\"\xfc\"}": "must be UTF-8"} {
 		for _, path := range []string{"/v1/config/push", "/v1/config/plan"} {
 			w := httptest.NewRecorder()
 			mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, path, strings.NewReader(body)))

@@ -63,16 +63,16 @@ func (l *loader) completeFormat1(state *restart.Daemon) (*restart.Loaded, error)
 // restoreBytes repairs a text that is not UTF-8, such as a password in Latin-1, from its file.
 // Format 1 has replaced each such byte.
 func restoreBytes(state *restart.Daemon, readAs string) {
-	isAltered := func(f restart.BundleFile) bool { return strings.ContainsRune(f.Text, '\ufffd') }
+	isAltered := func(f inforce.BundleFile) bool { return strings.ContainsRune(f.Text, '\ufffd') }
 	if !slices.ContainsFunc(state.Config.Files, isAltered) {
 		return
 	}
 	c, _ := config.Load(config.File(state.ConfigFile), config.Options{NodeID: readAs})
-	isSame := func(onDisk config.BundleFile, f restart.BundleFile) bool {
+	isSame := func(onDisk config.BundleFile, f inforce.BundleFile) bool {
 		return string([]rune(onDisk.Text)) == f.Text
 	}
 	if c != nil && slices.EqualFunc(c.Bundle.Files, state.Config.Files, isSame) {
-		state.Config = restart.Pack(&c.Bundle)
+		state.Config = inforce.Pack(&c.Bundle)
 	}
 }
 
