@@ -11,7 +11,6 @@ import (
 func clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Manage the cluster's nodes, its key and its replicated values"}
 	runDirFlag(cmd)
-	var linearizable bool
 	put := &cobra.Command{
 		Use: "put KEY VALUE", Short: "Write a replicated value, from any node", Args: cobra.ExactArgs(2),
 		Example: "  keepmesh cluster put note/rack-4 'power work until friday'",
@@ -20,16 +19,6 @@ func clusterCommand() *cobra.Command {
 			return answer(cmd, v, err, func(w io.Writer) { fmt.Fprintf(w, "%s is committed at revision %d\n", v.Key, v.Revision) })
 		},
 	}
-	get := &cobra.Command{
-		Use: "get KEY", Short: "Read a replicated value from this node's copy", Args: cobra.ExactArgs(1),
-		Example: "  keepmesh cluster get note/rack-4\n  keepmesh cluster get --linearizable note/rack-4",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			v, err := daemon(cmd).Get(cmd.Context(), args[0], linearizable)
-			return answer(cmd, v, err, func(w io.Writer) { fmt.Fprintln(w, v.Value) })
-		},
-	}
-	get.Flags().BoolVar(&linearizable, "linearizable", false, "read through the leader instead of from this node's copy")
-	get.Flags().Bool("json", false, "print value, revision and age as JSON")
 	del := &cobra.Command{
 		Use: "delete KEY", Short: "Remove a replicated value", Args: cobra.ExactArgs(1),
 		Example: "  keepmesh cluster delete note/rack-4",
@@ -65,7 +54,7 @@ func clusterCommand() *cobra.Command {
 	members.Flags().Bool("json", false, "print as JSON")
 	addGroup(cmd, "Form and change the cluster:", initialise, inviteCommand(), joinCommand(), setupWitnessCommand(), members, leaveCommand(), removeCommand(), keysCommand())
 	addGroup(cmd, "Repair it:", recoverCommand(), resetCommand(), standaloneCommand(), vouchCommand())
-	addGroup(cmd, "Replicated values:", put, get, del)
+	addGroup(cmd, "Replicated values:", put, getCommand(), del)
 	return cmd
 }
 

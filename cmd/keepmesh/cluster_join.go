@@ -291,7 +291,7 @@ func joinKeepingAddresses(cmd *cobra.Command, c *client.Client, q client.Join, y
 		return err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "warning: %s\nTo keep serving it, first add it with `keepmesh config edit` on a member.\n", err)
-	if err := confirm(cmd, "Join anyway?", true); err != nil {
+	if err := confirm(cmd, "Join anyway?", losesAddresses); err != nil {
 		return err
 	}
 	q.KeepAddresses = false

@@ -25,6 +25,7 @@ func removeCommand() *cobra.Command {
 			"its addresses and enters maintenance. It loses its vote, and from then on takes an address only if\n" +
 			"no member does. The command waits up to 15 s until it has recorded that. On that host,\n" +
 			"`keepmesh cluster leave` takes it out for good, and `keepmesh cluster reset` makes it a new member.\n" +
+			"If an address would lose its service or its spare, the command asks, and needs --yes in a script.\n" +
 			"\n" + turnHelp + voterWaitHelp +
 			"\nIf the node is down, keep it off or reset it, because it may still honor a lease that it granted.",
 		Example: "  keepmesh cluster remove lb3",
@@ -80,7 +81,7 @@ func removeNode(cmd *cobra.Command, c *client.Client, node string, force bool) (
 	return c.Remove(cmd.Context(), node, force)
 }
 
-// proposeRemoval warns, or asks, before a removal that ends a service or takes its spare. The summary is the warning.
+// proposeRemoval asks before a removal that ends a service or takes its spare. The summary is the warning.
 func proposeRemoval(cmd *cobra.Command, node string, isAccepted bool) (proposal, error) {
 	s, err := daemon(cmd).StatusForDecision(cmd.Context())
 	if err != nil {
@@ -184,7 +185,7 @@ func proposeReset(cmd *cobra.Command) (proposal, error) {
 	}
 	return proposal{effects.String(), func() error {
 		fmt.Fprint(cmd.OutOrStdout(), effects.String())
-		return confirm(cmd, "Reset "+s.Node+"?", len(lost) > 0)
+		return confirm(cmd, "Reset "+s.Node+"?", lossOf(lost))
 	}}, nil
 }
 

@@ -25,14 +25,15 @@ func failoverCommand() *cobra.Command {
 		Use: "failover NAME|ADDRESS|GROUP", Short: "Move an instance, an address or a sync group to another node", Args: cobra.ExactArgs(1),
 		Long: "The new holder keeps it for an hour, or for --hold. After that the configured priorities apply\n" +
 			"again; with nopreempt it stays. If the new holder fails, another node takes over as usual.\n" +
-			"No quorum is needed. The command warns first if a router outside the cluster may take it back.",
+			"No quorum is needed. The command warns first if a router outside the cluster may take it back.\n" +
+			"If a verified address is silent at the new holder, the command moves it back and fails.",
 		Example: "  keepmesh failover VI_web\n  keepmesh failover 10.0.0.100 --to lb2 --hold 2h",
 	}
 	runDirFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&want.To, "to", "", "the target node (default: the next in line)")
 	f.DurationVar(&want.Hold, "hold", time.Hour, "how long it stays there regardless of priorities")
-	f.BoolVar(&want.Force, "force", false, "move it even if a failing check has lowered the target's priority, the target lacks an address, or the cloud provider fails")
+	f.BoolVar(&want.Force, "force", false, "move it even if a failing check has lowered the target's priority, the target lacks an address or is silent on the LAN, or the cloud provider fails")
 	f.BoolVar(&dryRun, "dry-run", false, "only show what would move, and which router may take it back")
 	f.Bool("json", false, "print the result as JSON")
 	cmd.ValidArgsFunction = completeInstances

@@ -12,7 +12,7 @@ func TestMaintenanceSaysThatTheOutcomeIsUnknown(t *testing.T) {
 	cmd := maintenanceCommand()
 	cmd.SetOut(io.Discard)
 	cmd.SetErr(io.Discard)
-	cmd.SetArgs([]string{"on", "lb2", "--run-dir", dir})
+	cmd.SetArgs([]string{"on", "lb2", "--yes", "--run-dir", dir})
 	if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), "unknown; check it with `keepmesh maintenance lb2`") {
 		t.Errorf("got %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // onTerminal reports whether the user can answer a prompt. It is true for input that is not a file,
@@ -40,33 +41,49 @@ func ask(cmd *cobra.Command, question string) (bool, error) {
 	return a == "y" || a == "yes", nil
 }
 
-// confirm asks whether to go ahead with a plan that has been printed, and returns an error if not. A
-// script without a terminal goes ahead unless an address would be lost.
-func confirm(cmd *cobra.Command, question string, losesAddresses bool) error {
+// harm is what a plan would cost, as the end of a sentence that begins with "because".
+type harm string
+
+const (
+	harmless       harm = ""
+	losesAddresses harm = "addresses would be lost"
+	losesGuards    harm = "addresses would lose their fencing or their last check"
+)
+
+// lossOf returns the harm of losing some addresses, if there are any.
+func lossOf(addresses []string) harm {
+	return phrase.Either(len(addresses) > 0, losesAddresses, harmless)
+}
+
+// confirm asks whether to go ahead with a plan that has been printed, and returns an error if not. Without
+// a terminal, only a harmless plan goes ahead.
+func confirm(cmd *cobra.Command, question string, cost harm) error {
 	switch {
 	case onTerminal(cmd):
 		if ok, err := ask(cmd, question); !ok {
 			return cmp.Or(err, errors.New("nothing was changed"))
 		}
-	case losesAddresses:
-		return errors.New("nothing was changed, because addresses would be lost and there is no terminal to ask for confirmation; add --yes to accept that")
+	case cost != harmless:
+		return fmt.Errorf("nothing was changed, because %s and there is no terminal to ask for confirmation; add --yes to accept that", cost)
 	}
 	return nil
 }
 
-// guard asks at a terminal whether to go ahead despite a warning, and returns an error if not. A
-// script, or a user who has accepted the risk with a flag, only gets the warning. With --json the caller
-// puts it into the reply instead.
+// guard asks whether to go ahead despite a warning, and returns an error if not, or if there is no terminal.
+// A user who has accepted the risk with a flag only gets the warning. With --json the caller puts it into the
+// reply instead.
 func guard(cmd *cobra.Command, warning, question string, isAccepted bool) error {
-	asks := !isAccepted && onTerminal(cmd)
-	if warning == "" || inJSON(cmd) && !asks {
+	if warning == "" || (isAccepted && inJSON(cmd)) {
 		return nil
+	}
+	if !isAccepted && !onTerminal(cmd) {
+		return fmt.Errorf("nothing was changed. %s. There is no terminal to ask for confirmation; add --yes to accept that", warning)
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+termtext.Line(warning))
-	if !asks {
+	if isAccepted {
 		return nil
 	}
-	return confirm(cmd, question, false)
+	return confirm(cmd, question, harm(warning))
 }
 
 // maxListedAddresses limits the addresses that a plan names.

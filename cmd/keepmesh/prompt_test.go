@@ -55,7 +55,7 @@ func execute(line string, input io.Reader) (string, error) {
 	return out.String(), err
 }
 
-func TestGuardsAskAtATerminalAndWarnInAScript(t *testing.T) {
+func TestGuardsAskAtATerminalAndRefuseAScript(t *testing.T) {
 	dir, lastOrder := degradedDaemon(t)
 	null, err := os.Open(os.DevNull)
 	if err != nil {
@@ -71,11 +71,15 @@ func TestGuardsAskAtATerminalAndWarnInAScript(t *testing.T) {
 		{"maintenance on", "n", true, true, ""},
 		{"maintenance on", "y", true, true, "/v1/maintenance"},
 		{"maintenance on --yes", "n", false, false, "/v1/maintenance"}, // the daemon's reply has the warning
-		{"maintenance on", script, false, false, "/v1/maintenance"},
+		{"maintenance on", script, false, false, ""}, // the error has the warning
+		{"maintenance on --json", script, false, false, ""},
+		{"maintenance on --yes", script, false, false, "/v1/maintenance"},
+		{"maintenance on w", script, false, false, "/v1/maintenance"},
 		{"maintenance on w", "n", false, false, "/v1/maintenance"},
 		{"cluster remove lb2", "n", true, true, ""},
 		{"cluster remove lb2 --force", "n", true, false, "force"},
-		{"cluster remove lb2", script, true, false, "/v1/cluster/remove"},
+		{"cluster remove lb2", script, false, false, ""},
+		{"cluster remove lb2 --yes", script, true, false, "/v1/cluster/remove"},
 		{"lvs drain 10.0.0.2", "n", true, true, ""},
 		{"lvs drain 10.0.0.2", "y", true, true, "force=1"},
 		{"lvs drain 10.0.0.2", script, false, false, "drain?real"}, // the daemon refuses it

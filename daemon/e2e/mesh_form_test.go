@@ -56,7 +56,7 @@ func (f *fleet) reads(m *member, key, want string) {
 	var code int
 	var text string
 	f.eventually(m.Name()+" to read "+want, func() bool {
-		code, text = f.cli(m, "cluster", "get", key)
+		code, text = f.cli(m, "cluster", "get", "--linearizable=false", key)
 		return code == 0 && text == want+"\n"
 	}, func() string { return fmt.Sprintf("code %d, %q", code, text) })
 	if code, text = f.cli(m, "cluster", "get", "--linearizable", key); code != 0 {

@@ -21,12 +21,12 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 		"config push /etc/keepalived/new.conf":       "the configuration cannot be pushed",
 		"config abort":                               "the push cannot be aborted",
 		"config confirm":                             "the push cannot be confirmed",
-		"config release":                             "the version of the cluster cannot be released",
+		"config release --all":                       "the version of the cluster cannot be released",
 		"cluster invite":                             "cannot create the invitation",
 		"cluster remove n2":                          "n2 cannot be removed",
 		"cluster put k v":                            `"k" cannot be written`,
 		"cluster delete k":                           `"k" cannot be deleted`,
-		"cluster get --linearizable k":               `cannot read "k" from the cluster`,
+		"cluster get k":                              `cannot read "k" from the cluster`,
 	} {
 		code, text := f.cli(last, strings.Fields(command)...)
 		want := cannot + ": there is no quorum, 1 of 3 voters can write and 2 are needed; bring back n1 or n2"

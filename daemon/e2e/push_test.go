@@ -192,7 +192,7 @@ func TestFirstPushKeepsPerNodeSettings(t *testing.T) {
 		t.Errorf("repeating the push exits with %d:\n%s", code, out)
 	}
 	// Once all nodes run their own files again, one of these is pushed with a change.
-	if code, out := f.cli(f.node(2), "config", "release"); code != 0 {
+	if code, out := f.cli(f.node(2), "config", "release", "--all"); code != 0 {
 		t.Fatalf("release exits with %d:\n%s", code, out)
 	}
 	for _, m := range f.nodes {

@@ -42,8 +42,9 @@ func TestCommandsAskBeforeDroppingAnAddress(t *testing.T) {
 		}
 	})
 	f.step("release on the wrong node", func(t *testing.T, f *fleet) {
-		f.refusesToLose(n3, second, "config", "release")
-		if code, text := f.typed(n3, "", "keepmesh config release", "n\n"); code != 1 || !strings.Contains(text, "[y/N]") {
+		f.exits(n3, "config release --yes", 1, "n3 is not detached.*--all")
+		f.refusesToLose(n3, second, "config", "release", "--all")
+		if code, text := f.typed(n3, "", "keepmesh config release --all", "n\n"); code != 1 || !strings.Contains(text, "[y/N]") {
 			t.Errorf("a declined release exits with %d:\n%s", code, text)
 		}
 		if code, text := f.cli(n3, "config", "release", "n1"); code != 1 || !strings.Contains(text, "n1 is not detached") {
@@ -78,13 +79,13 @@ func TestCommandsAskBeforeDroppingAnAddress(t *testing.T) {
 	})
 	f.step("release to a file with an error", func(t *testing.T, f *fleet) {
 		f.write(n2.Host, lab.KeepalivedConf, 0o644, edit(t, n2.conf, "eth0", "eth7"))
-		if code, text := f.cli(n1, "config", "release", "--yes"); code != 1 || !strings.Contains(text, "n2 cannot run its own file") {
+		if code, text := f.cli(n1, "config", "release", "--all", "--yes"); code != 1 || !strings.Contains(text, "n2 cannot run its own file") {
 			t.Errorf("release exits with %d:\n%s", code, text)
 		}
 		f.write(n2.Host, lab.KeepalivedConf, 0o644, n2.conf)
 	})
 	f.step("release", func(t *testing.T, f *fleet) {
-		if code, text := f.typed(n3, "", "keepmesh config release", "y\n"); code != 0 {
+		if code, text := f.typed(n3, "", "keepmesh config release --all", "y\n"); code != 0 {
 			t.Fatalf("a confirmed release exits with %d:\n%s", code, text)
 		}
 		f.holds(second)

@@ -185,7 +185,7 @@ func TestPeerOfAPairIsReplaced(t *testing.T) {
 	f.exits(n2, "config push --yes --now "+pushFile, 0, warning)
 	f.exits(n2, "status --wait 20s", 0)
 	f.exits(n2, "status --check", 1, warning)
-	f.exits(n2, "maintenance on", 0, warning)
+	f.exits(n2, "maintenance on --yes", 0, warning)
 }
 
 // Raft's calls to a silent peer take seconds to time out, and a stop does not wait for them.

@@ -49,7 +49,7 @@ func (h *kvHandler) getValue(w http.ResponseWriter, r *http.Request) {
 	if linearizable {
 		var err error
 		if value, err = h.kv.GetLinearizable(r.Context(), key); err != nil {
-			host.Refuse(w, host.StoreStatusCode(err), h.explain(err, fmt.Sprintf("cannot read %q from the cluster", key), "without --linearizable, this node returns its local copy"))
+			host.Refuse(w, host.StoreStatusCode(err), h.explain(err, fmt.Sprintf("cannot read %q from the cluster", key), "--linearizable=false reads this node's copy, which may be outdated"))
 			return
 		}
 	} else if !known {

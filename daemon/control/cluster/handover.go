@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
@@ -23,7 +25,8 @@ const (
 )
 
 // handOver moves the addresses of a running node to others before the node is removed, and records
-// the result in out. It fails only if an address under the policy quorum would be left without a holder.
+// the result in out. It fails only if an address under the policy quorum would be left without a holder,
+// or if an address is silent at its successor.
 func (m *Member) handOver(ctx context.Context, s *status.Status, n consensus.NodeRecord, force bool, out *client.Removed) (started bool, err error) {
 	if !isRunning(s, n.UUID) {
 		return false, nil // a running node with that name is its replacement
@@ -47,11 +50,13 @@ func (m *Member) handOver(ctx context.Context, s *status.Status, n consensus.Nod
 		order.Reason, order.By = own.Reason, own.By
 	}
 	err = m.proc.Call(ctx, n.Name, maintenancePath, &order, &done)
+	reply, isReply := errors.AsType[*host.Error](err)
+	wentBack := isReply && reply.Code == client.StatusUndone
 	switch {
 	case err == nil:
 		out.Handover = &client.RemovalHandover{Done: done.Done}
 		return s.Maintained(n.Name) == nil, nil
-	case leased && !force:
+	case (leased || wentBack) && !force:
 		return false, fmt.Errorf("%s was not removed because it cannot hand over its addresses; `keepmesh cluster remove --force %s` removes it anyway. The handover failed with: %w", n.Name, n.UUID, err)
 	}
 	out.Handover = &client.RemovalHandover{Kept: held}

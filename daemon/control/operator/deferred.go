@@ -107,7 +107,13 @@ func (o *Operator) deliver() error {
 	if x.Ends != nil {
 		want.For = max(x.Ends.LeftAnew(now), time.Second)
 	}
-	if err := o.host.Call(ctx, x.Node, maintenancePath, &want, new(client.Maintained)); err != nil {
+	// The reply may take as long as a move that is undone.
+	ctx, cancel = context.WithTimeout(o.life, orderTime)
+	defer cancel()
+	err := o.host.Call(ctx, x.Node, maintenancePath, &want, new(client.Maintained))
+	if wentBack(err) {
+		o.log.Error("the other node has not entered maintenance", "err", err)
+	} else if err != nil {
 		return err
 	}
 	return o.storeDeferred(nil)

@@ -64,6 +64,7 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 	}
 	drilled := failover.Instances(&s, want.What)[0]
 	var also []string
+	var moved []client.HandedOver
 	for n := range s.Instances {
 		i := &s.Instances[n]
 		if i.Owner != first.From {
@@ -72,6 +73,7 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 		if err := failover.Followed(&s, s.Selector(i)); err != nil {
 			return out, fmt.Errorf("everything that %s holds would move: %w", first.From, err)
 		}
+		moved = append(moved, client.HandedOver{Instance: i.Name, From: first.From})
 		if i == drilled {
 			continue
 		}
@@ -80,8 +82,14 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 		}
 		also = append(also, i.Name)
 	}
+	watching, stopWatch := context.WithCancel(ctx)
+	defer stopWatch()
+	isSilent := o.startWatch(watching, drilled)
 	err = o.host.Call(ctx, first.To, "/v1/node/rehearse", rehearsal{want.Way, drilled.NameOn(first.To), first.From, want.By}, &out)
 	out.Also, out.Within = also, predictedTime(drilled, want.Way)
+	if err == nil && out.To != out.From && isSilent() {
+		return out, o.goBack(ctx, &s, moved, want.By, silentError{instance: drilled.Name, holder: out.To})
+	}
 	return out, err
 }
 
@@ -130,7 +138,7 @@ func (o *Operator) rehearse(ctx context.Context, order *rehearsal) (client.Drill
 		return out, fmt.Errorf("nothing was done, because %s does not answer for %s on the LAN of %s: %w", order.Holder, address, o.name(), err)
 	}
 	r.holder = r.w.By
-	still := r.down + 2*r.advert
+	still := stallTime(i)
 	out.Failed = time.Now()
 	if err := o.host.Call(ctx, order.Holder, "/v1/node/fail", breakdown{order.Way, still, order.By}, nil); err != nil {
 		return out, err

@@ -226,6 +226,7 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 		}
 		seen := await()
 		out[n].Reached = seen.At
+		out[n].Silent = errors.Is(seen.Err, lan.ErrSilent)
 		if seen.Err != nil {
 			out[n].Problem = seen.Err.Error()
 		}

@@ -94,20 +94,15 @@ func (c *Pusher) reattachNode(ctx context.Context, name string) error {
 }
 
 func notDetached(name string) error {
-	return fmt.Errorf("%s is not detached, so nothing was done", name)
+	return fmt.Errorf("%s is not detached, so nothing was done; name a detached node, or return all nodes to their own files with `keepmesh config release --all`", name)
 }
 
 const cannotRelease = "the version of the cluster cannot be released"
 
-// release makes all nodes run their own files again. Without all, a detached node reattaches itself
-// instead.
+// release makes all nodes run their own files again. Without all, it only reattaches this node.
 func (c *Pusher) release(ctx context.Context, all, force bool) error {
-	j, err := c.disk.Journal()
-	if err != nil {
-		return err
-	}
-	if j.Detached != nil && !all {
-		return c.reattach(ctx)
+	if !all {
+		return c.reattachNode(ctx, c.set.Name)
 	}
 	h, revision, err := c.releasable(ctx)
 	if err != nil {

@@ -25,7 +25,7 @@ func TestOwnFileThatMakesTwoHolders(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "lb1 and lb3 "+both) || !strings.Contains(err.Error(), "--force") || n.ActiveConfig().Version == 0 {
 			t.Errorf("%v; the node runs %+v", err, n.ActiveConfig())
 		}
-		err = n.ask("POST", "/v1/config/release", struct{}{}, nil)
+		err = n.ask("POST", "/v1/config/release?all=true", struct{}{}, nil)
 		if err == nil || !strings.Contains(err.Error(), both) {
 			t.Errorf("releasing all nodes: %v", err)
 		}
