@@ -17,8 +17,12 @@ func keysCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "keys", Short: "Generate or rotate the cluster key"}
 	cmd.AddCommand(rotateCommand(), &cobra.Command{
 		Use: "generate", Short: "Print a new cluster key, for encrypt_key_file on every node", Args: cobra.NoArgs,
-		Example: "  (umask 077; keepmesh cluster keys generate > /etc/keepmesh/gossip.key)",
+		Long:    "An empty file at standard output gets mode 0600.",
+		Example: "  keepmesh cluster keys generate > /etc/keepmesh/gossip.key",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := makePrivate(cmd.OutOrStdout()); err != nil {
+				return err
+			}
 			key := make([]byte, keyBytes)
 			rand.Read(key) // never fails
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), base64.StdEncoding.EncodeToString(key))

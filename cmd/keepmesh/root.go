@@ -57,6 +57,8 @@ func rootWith(parts ...func() *cobra.Command) *cobra.Command {
 		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
+
+		PersistentPreRunE: protectSecrets,
 	}
 	for _, part := range parts {
 		root.AddCommand(part())
