@@ -26,6 +26,9 @@ import (
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
+const bothNetworksHelp = "\nIf the adverts have their own network, a new member without --bind uses both that and the clients'\n" +
+	"network, unless its address there is public.\n"
+
 func inviteCommand() *cobra.Command {
 	q := client.Invite{}
 	var list bool
@@ -35,9 +38,10 @@ func inviteCommand() *cobra.Command {
 		Long: "If this host is not in a cluster yet, it first forms a new cluster and writes mesh.conf and a key.\n" +
 			"No address is interrupted. keepmesh.service is started if it is not running.\n" +
 			"On a member, --cluster, --bind and --port must agree with the running cluster.\n" +
+			bothNetworksHelp +
 			"\nAnyone who has the printed command can join and gets the cluster key. That ends when the\n" +
 			"invitation expires, is used up or is revoked, and when the key is rotated.",
-		Example: "  keepmesh cluster invite\n  keepmesh cluster invite --role witness --for 10m --uses 1\n  keepmesh cluster invite --list\n  keepmesh cluster invite --revoke 3f9a1c0b7d2e",
+		Example: "  keepmesh cluster invite\n  keepmesh cluster invite --uses 2\n  keepmesh cluster invite --role witness --for 10m\n  keepmesh cluster invite --list\n  keepmesh cluster invite --revoke 3f9a1c0b7d2e",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c := daemon(cmd)
 			if list {
@@ -51,7 +55,7 @@ func inviteCommand() *cobra.Command {
 			q.ClusterGiven = cmd.Flags().Changed("cluster")
 			x, err := c.Invite(cmd.Context(), q)
 			if errors.Is(err, client.ErrNoDaemon) && !cmd.Flags().Changed("run-dir") {
-				if _, err = wake(cmd, c, func() error { return cluster.Found(config.DefaultMeshFile, q) }); err == nil {
+				if _, err = wake(cmd, c, func() error { return cluster.Found(config.DefaultMeshFile, config.DefaultFile, q) }); err == nil {
 					x, err = c.Invite(cmd.Context(), q)
 				}
 			}
@@ -69,7 +73,7 @@ func inviteCommand() *cobra.Command {
 				}
 				if x.Alternative != "" {
 					fmt.Fprintf(cmd.ErrOrStderr(), "That network also carries the adverts, so its failure can give an address two holders. The alternative is %s,\n"+
-						"on the network of the virtual addresses. If the cluster may use that network, make the change now and invite again.\n", x.Alternative)
+						"on the network of the virtual addresses. If the cluster may use that network, add it to `bind` on each node.\n", x.Alternative)
 				}
 				if port, isDefault := cluster.PortOfToken(x.Token); !isDefault {
 					fmt.Fprintf(cmd.ErrOrStderr(), "This cluster does not use the default ports. Allow TCP and UDP %d and UDP %d between its hosts.\n", port, port+1)
@@ -82,7 +86,7 @@ func inviteCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&q.Role, "role", "voter", "voter, observer (does not vote) or witness (votes, never holds an address)")
 	f.DurationVar(&q.For, "for", time.Hour, fmt.Sprintf("how long the invitation is valid, at most %.0fh", cluster.MaxInviteLifetime.Hours()))
-	f.IntVar(&q.Uses, "uses", 10, fmt.Sprintf("how many hosts may use it, at most %d", cluster.MaxInviteUses))
+	f.IntVar(&q.Uses, "uses", cluster.DefaultInviteUses, fmt.Sprintf("how many hosts may use it, at most %d", cluster.MaxInviteUses))
 	f.StringVar(&q.Cluster, "cluster", "keepmesh", "cluster name, if this forms a new cluster")
 	f.StringVar(&q.Bind, "bind", "", "this host's cluster address, if this forms a new cluster (default: the source address of its adverts, or else of its default route)")
 	f.Uint16Var(&q.Port, "port", 0, "the cluster port, if this forms a new cluster; the next one is used too (default: the first free one from 7946)")
@@ -148,6 +152,7 @@ func joinCommand() *cobra.Command {
 			"it issued the token.\n" +
 			"\nIf the cluster has a pushed configuration, this host runs that instead of its own file. The\n" +
 			"command asks first if an address would be lost that way. No other address is interrupted.\n" +
+			bothNetworksHelp +
 			"\nWith - as TOKEN it is read from standard input, which keeps it out of ps and the shell history.\n" +
 			"The token may be part of pasted text, also quoted or wrapped.",
 		Example: "  keepmesh cluster join km1.eyJhIjpb...\n  keepmesh cluster join --replace lb1 km1.eyJhIjpb...\n  keepmesh cluster join --witness web km1.eyJhIjpb...\n  cat token.txt | keepmesh cluster join -",
@@ -167,7 +172,7 @@ func joinCommand() *cobra.Command {
 			err := joinKeepingAddresses(cmd, c, q, yes)
 			if errors.Is(err, client.ErrNoDaemon) && !cmd.Flags().Changed("run-dir") {
 				var joined bool
-				joined, err = wake(cmd, c, func() error { return cluster.Join(cmd.Context(), config.DefaultMeshFile, q) })
+				joined, err = wake(cmd, c, func() error { return cluster.Join(cmd.Context(), config.DefaultMeshFile, config.DefaultFile, q) })
 				if err == nil && !joined {
 					err = joinKeepingAddresses(cmd, c, q, yes)
 				}

@@ -73,7 +73,7 @@ type Invited struct {
 	Uses  int       `json:"uses"`
 	Role  string    `json:"role"`
 	// Alternative is this host's address beside the virtual addresses. It is set only if the request has formed a
-	// cluster on the network of the adverts, and that is another one.
+	// cluster on the network of the adverts alone, as when that address is public.
 	Alternative string `json:"alternative,omitempty"`
 }
 

@@ -65,7 +65,7 @@ func TestInviteAndJoin(t *testing.T) {
 	if _, text := f.cli(f.node(2), "cluster", "invite", "--json"); json.Unmarshal([]byte(text), &made) != nil {
 		t.Fatal(text)
 	}
-	if _, text := f.cli(f.node(3), "cluster", "invite", "--list"); !regexp.MustCompile(made.ID+` +voter .* 10 +- +root on \S+`).MatchString(text) || strings.Contains(text, made.Token) {
+	if _, text := f.cli(f.node(3), "cluster", "invite", "--list"); !regexp.MustCompile(made.ID+` +voter .* 1 +- +root on \S+`).MatchString(text) || strings.Contains(text, made.Token) {
 		t.Errorf("--list prints %s", text)
 	}
 	f.mustCLI(f.node(1), "cluster", "invite", "--revoke", made.ID)

@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -27,7 +28,7 @@ func TestLeaveAndJoinAgain(t *testing.T) {
 	}
 	s.run("lb4", "useradd --system --user-group keepmesh && systemctl daemon-reload")
 
-	token := invitation.FindString(s.run("lb1", "keepmesh cluster invite --bind 10.0.0.11"))
+	token := invitation.FindString(s.run("lb1", fmt.Sprint("keepmesh cluster invite --bind 10.0.0.11 --uses ", len(s.nodes)-1)))
 	for _, name := range s.nodes[1:] {
 		s.run(name, "keepmesh cluster join "+token)
 	}

@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -144,7 +145,7 @@ func (s *site) formCluster() {
 	for n, name := range s.nodes {
 		s.run(name, "dpkg -i keepmesh_*.deb")
 		if n == 0 {
-			token = invitation.FindString(s.run(name, "keepmesh cluster invite --bind $(hostname -I | cut -d' ' -f1)"))
+			token = invitation.FindString(s.run(name, fmt.Sprintf("keepmesh cluster invite --uses %d --bind $(hostname -I | cut -d' ' -f1)", len(s.nodes))))
 		} else {
 			s.run(name, "keepmesh cluster join "+token)
 		}

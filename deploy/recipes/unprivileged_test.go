@@ -18,7 +18,7 @@ func TestOrdinaryUser(t *testing.T) {
 	s.canReboot = true
 	s.withNodes("lb", 3).installWithWebServer()
 	// lb1 has been a member as root, lb2 joins while its daemon runs, and lb3 before its first start.
-	token := invitation.FindString(s.run("lb1", "keepmesh cluster invite --bind 10.0.0.11 && chmod 600 /etc/keepmesh/mesh.conf"))
+	token := invitation.FindString(s.run("lb1", "keepmesh cluster invite --uses 2 --bind 10.0.0.11 && chmod 600 /etc/keepmesh/mesh.conf"))
 	s.write("lb2", keepalivedConf, "global_defs {\n}\n")
 	s.write("lb1", "/etc/keepmesh/scripts/check", "#!/bin/sh\n")
 	s.open("hardening.md").follow("Run as an ordinary user")

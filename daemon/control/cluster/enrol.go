@@ -33,22 +33,23 @@ type enrolment struct {
 	path          string          // of mesh.conf
 	virtual       map[string]bool // the floating addresses, which cannot be bound to
 	advertSources []string        // addresses that adverts are sent from
+	heartbeats    heartbeats      // the instances whose adverts have their own network
 	peerLinkPort  uint16          // that the daemon has open; 0 if none
 	witness       *Witness        // nil for the host's main daemon
 }
 
 // Found makes a host without a running daemon the first node of a new cluster. path is that of
-// mesh.conf.
-func Found(path string, q client.Invite) error {
+// mesh.conf, and ownFile that of keepalived.conf.
+func Found(path, ownFile string, q client.Invite) error {
 	if err := checkInvite(&q); err != nil {
 		return err
 	}
-	return (&enrolment{path: path}).found(q)
+	return (&enrolment{path: path, heartbeats: heartbeatsInFile(ownFile)}).found(q)
 }
 
 // Join makes a host without a running daemon a member of the cluster that an invitation names.
-func Join(ctx context.Context, path string, q client.Join) error {
-	return (&enrolment{path: path}).join(ctx, q)
+func Join(ctx context.Context, path, ownFile string, q client.Join) error {
+	return (&enrolment{path: path, heartbeats: heartbeatsInFile(ownFile)}).join(ctx, q)
 }
 
 func (n *enrolment) found(q client.Invite) error {
@@ -69,7 +70,7 @@ func (n *enrolment) found(q client.Invite) error {
 	key := make([]byte, 32)
 	rand.Read(key)
 	own := joinResponse{Cluster: q.Cluster, Keys: [][]byte{key}, Port: int(port), Seeds: []string{addr.String()}, Role: string(config.Voter)}
-	return (&meshFile{joinResponse: own, Node: hostName(), Bind: addr}).write(n.path)
+	return (&meshFile{joinResponse: own, Node: hostName(), Bind: addr, SecondBind: n.secondBind(q.Bind, addr, port)}).write(n.path)
 }
 
 func (n *enrolment) join(ctx context.Context, q client.Join) error {
@@ -125,7 +126,8 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 		}
 		w.Role = string(config.Witness)
 	}
-	return (&meshFile{joinResponse: w, Node: name, Bind: bind, CA: q.CA, Cert: q.Cert, Key: q.Key, witness: n.witness}).write(n.path)
+	second := n.secondBind(q.Bind, bind, own.Port())
+	return (&meshFile{joinResponse: w, Node: name, Bind: bind, SecondBind: second, CA: q.CA, Cert: q.Cert, Key: q.Key, witness: n.witness}).write(n.path)
 }
 
 // addressFor returns the tested cluster address of a joining host, or only its port if no route leads to
@@ -189,6 +191,9 @@ func (n *enrolment) bindAddress(text string) (netip.Addr, error) {
 		}
 		return ip.Unmap(), nil
 	}
+	if list := n.heartbeats.private(); len(list) > 0 {
+		return list[0].adverts, nil
+	}
 	usable := func(text string) bool {
 		ip, err := netip.ParseAddr(text)
 		return err == nil && !n.virtual[text] && ip.IsGlobalUnicast()
@@ -213,6 +218,19 @@ func (n *enrolment) bindAddress(text string) (netip.Addr, error) {
 		return netip.ParseAddr(all[0])
 	}
 	return netip.Addr{}, fmt.Errorf("this host has %d addresses and no default route; use --bind to choose the one that the other nodes reach: %s", len(all), strings.Join(all, ", "))
+}
+
+// secondBind returns the address for a second path, so that the cluster uses both the adverts' and the
+// clients' network. It is invalid if there is no usable one, or if the operator has given --bind.
+func (n *enrolment) secondBind(given string, first netip.Addr, port uint16) netip.Addr {
+	second := n.heartbeats.private().counterpart(first)
+	if given != "" || !second.IsValid() || isPublic(second) {
+		return netip.Addr{}
+	}
+	if err := (portTest{bind: second, ownPeerLink: n.peerLinkPort}).check(port); err != nil {
+		return netip.Addr{}
+	}
+	return second
 }
 
 // sourceTo returns the source address that this host would use to reach addr, or "" if there is no
@@ -247,6 +265,7 @@ type meshFile struct {
 	joinResponse
 	Node          string
 	Bind          netip.Addr
+	SecondBind    netip.Addr // invalid for a single path
 	CA, Cert, Key string
 	witness       *Witness // nil for the host's main daemon
 	movesHTTP     bool     // the default of http_listen is not available
@@ -258,7 +277,11 @@ func (f *meshFile) text(keyFile string) string {
 	b.WriteString("mesh {\n")
 	line("cluster_name", f.Cluster)
 	line("node_name", f.Node)
-	line("bind", f.Bind.String())
+	bind := f.Bind.String()
+	if f.SecondBind.IsValid() {
+		bind += " " + f.SecondBind.String()
+	}
+	line("bind", bind)
 	if f.Port != link.DefaultPort {
 		line("port", fmt.Sprint(f.Port))
 	}

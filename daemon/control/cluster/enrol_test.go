@@ -14,9 +14,9 @@ import (
 // A mesh.conf with such a name would be unusable, and would block the next attempt.
 func TestInvalidNameIsRejectedFirst(t *testing.T) {
 	const nowhere = "" // nothing is written or sent
-	founding := Found(nowhere, client.Invite{Cluster: "my cluster", For: MaxInviteLifetime, Uses: 1, Role: "voter"})
+	founding := Found(nowhere, nowhere, client.Invite{Cluster: "my cluster", For: MaxInviteLifetime, Uses: 1, Role: "voter"})
 	invited := token{Addrs: []string{"nobody"}, Secret: []byte("x")}
-	joining := Join(t.Context(), nowhere, client.Join{Token: invited.String(), Name: "lb 1"})
+	joining := Join(t.Context(), nowhere, nowhere, client.Join{Token: invited.String(), Name: "lb 1"})
 	for _, err := range []error{founding, joining} {
 		if err == nil || !strings.Contains(err.Error(), "is not a valid name") {
 			t.Errorf("got %v", err)

@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"testing"
@@ -79,6 +82,19 @@ func FuzzFindToken(f *testing.F) {
 		cut := min(len(tokenPrefix)+int(at), len(want))
 		if got, _ := FindToken("root@km1.example: `" + want[:cut] + "\\\r\n> " + want[cut:] + after); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestInvitationHasOneUseByDefault(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		mux := http.NewServeMux()
+		newWorld(t, "voter").nodes[0].mgr.Routes(mux)
+		w := httptest.NewRecorder()
+		mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/cluster/invite", strings.NewReader(`{"role": "voter", "for": 60000000000}`)))
+		var got client.Invited
+		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || got.Uses != 1 {
+			t.Errorf("got %s (%v)", w.Body, err)
 		}
 	})
 }

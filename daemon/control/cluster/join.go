@@ -63,7 +63,7 @@ func (mgr *Manager) newEnrolment() (*enrolment, error) {
 		return nil, fmt.Errorf("%s exists but is not loaded; run `keepmesh reload` or move the file away", mgr.path)
 	}
 	snap := mgr.proc.LastSnapshot()
-	n := &enrolment{path: mgr.path, virtual: map[string]bool{}, peerLinkPort: snap.WirePort}
+	n := &enrolment{path: mgr.path, virtual: map[string]bool{}, heartbeats: heartbeatsOf(&snap), peerLinkPort: snap.WirePort}
 	for i := range xslices.Refs(snap.Instances) {
 		for vip := range i.Addresses {
 			ip, _, _ := strings.Cut(vip, "/")
