@@ -57,6 +57,7 @@ func TestMeshFileIsReadCompletely(t *testing.T) {
 		TLS: TLSFiles{"/etc/ca", "/etc/cert", "/etc/key"}, HTTPListen: netip.MustParseAddrPort("127.0.0.1:7981"),
 		HTTPTLS: HTTPTLSFiles{"/etc/page", "/etc/page.key", "/etc/people"},
 		Fencing: MeshFencing{PolicyAvailability, "hold"}, LANProbe: Off, FailoverSpeed: SpeedQuick,
+		PushedCommands: PushedCommands{Restricted: true}, // the default of a witness
 	}
 	if diff := cmp.Diff(want, m, cmp.Comparer(func(a, b netip.Addr) bool { return a == b }), cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b })); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

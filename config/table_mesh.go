@@ -166,7 +166,7 @@ func meshKeywords() []Keyword {
 				"node [refuses a push](../hardening.md#restrict-pushed-commands) that does anything else. Its own " +
 				"keepalived.conf is not restricted.",
 			Values:  "`any`, `none`, or one or more absolute paths of directories. A list of directories may be repeated",
-			Default: "`any`",
+			Default: "`any`, but `none` with `role witness`",
 			Example: "pushed_commands /etc/keepmesh/scripts",
 		}},
 		{Section: "mesh", Name: "fencing", sub: "mesh/fencing", set: keepBlock, Doc: &Doc{

@@ -85,7 +85,7 @@ func sendTestMessage(cmd *cobra.Command) error {
 			return
 		}
 		if s, _ := daemon(cmd).Status(ctx); isWitness(&s) { // without a status, the general advice applies
-			fmt.Fprintln(w, "A witness is the exception, and silently skips a notify_alarm that it lacks, that names a user, or that its pushed_commands does not allow.")
+			fmt.Fprintln(w, "A witness is the exception, and skips a notify_alarm that it lacks, that names a user, or that its pushed_commands does not allow.")
 		}
 	})
 	if err == nil && !result.OK() {

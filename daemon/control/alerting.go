@@ -55,9 +55,14 @@ func (s *alertingService) prepare(o *host.Offer) (apply func(), err error) {
 		switch {
 		case err == nil:
 			cfg.Senders[incident.Program] = alerting.ProgramSender(s.p.exec, *cmd)
-		case !cfg.IsWitness: // a witness need not have the programs of the other nodes
+		case cfg.IsWitness: // it need not have the programs of the other nodes
+			cfg.ProgramFix = fmt.Sprintf("It cannot run the program (%v); fix that and reload", err)
+		default:
 			o.Defect("notify_alarm is disabled", "err", err)
 		}
+	}
+	if set.AlarmNeeds != "" {
+		cfg.ProgramFix = fmt.Sprintf("To allow the program, set `pushed_commands %s` in its mesh.conf and reload", set.AlarmNeeds)
 	}
 	return func() { s.Apply(cfg) }, nil
 }

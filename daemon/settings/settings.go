@@ -292,6 +292,7 @@ type Control struct {
 	StatesOnReload          bool   // fifo_write_vrrp_states_on_reload
 	Mail                    Mail
 	NotifyAlarm             *Command // nil if there is none
+	AlarmNeeds              string   // on a witness that skips notify_alarm, the value of pushed_commands that allows it
 	ScriptUser, ScriptGroup string
 	ScriptAllGroups         bool          // set_supplementary_groups
 	ScriptKeepLinks         bool          // use_symlink_paths

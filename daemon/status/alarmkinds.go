@@ -170,7 +170,7 @@ var AlarmKinds = []AlarmKind{
 	},
 	{
 		Name: OfAlarmProgram, Severity: Warning, IsOwn: true, Delay: retryDelay, AllowsUpgrade: true,
-		Meaning: "the program of notify_alarm fails, and messages wait",
+		Meaning: "the program of notify_alarm fails, and messages wait; a note if a witness skips it and has no mail",
 	},
 	{
 		Name: OfAlarmMail, Severity: Warning, IsOwn: true, Delay: retryDelay, AllowsUpgrade: true,

@@ -202,6 +202,10 @@ func (s *Service) report(n *status.Node) {
 			n.Alarms = append(n.Alarms, status.NewAlarm(c.kind, text).WithTry(status.Try(status.AboutDelivery)))
 		}
 	}
+	if s.cfg.ProgramFix != "" && s.cfg.Senders[incident.Mail] == nil {
+		text := "this witness skips notify_alarm and sends no mail, so it cannot report the loss of all routers. " + s.cfg.ProgramFix
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfAlarmProgram, text).As(status.Advice))
+	}
 }
 
 // serveTest serves `keepmesh preflight --notify`. It sends one message on each channel of this node.

@@ -150,13 +150,41 @@ func TestDroppedMessageIsShownButNotAwaited(t *testing.T) {
 		s := New(c.nodes["lb1"], c.nodes["lb1"].set)
 		s.set.Log = slog.New(shown.LogHandler(slog.DiscardHandler))
 		for version := range uint64(101) { // one more than fits
-			s.ledger.Messages = append(s.ledger.Messages, incident.Message{Version: version, Pending: incident.Program})
+			s.ledger.Messages = append(s.ledger.Messages, incident.Message{Version: version, Text: "hunter2", Pending: incident.Program})
 		}
 		s.poll([]incident.Member{{Name: "lb1"}})
 		s.store.flush()
 		got := status.Status{Alarms: shown.List(time.Now())}
-		if len(got.Alarms) != 1 || len(got.Pending()) > 0 {
+		if len(got.Alarms) != 1 || len(got.Pending()) > 0 || strings.Contains(got.Alarms[0].Text, "hunter2") {
 			t.Errorf("status shows %v, and waits for %q", got.Alarms, got.Pending())
+		}
+	})
+}
+
+func TestWitnessThatSkipsTheProgramLeavesItsMessagesToARouter(t *testing.T) {
+	simulate(t, []string{"lb1", "a-witness"}, func(c *cluster) {
+		witness := c.nodes["a-witness"]
+		cfg := Config{Dirs: []string{c.dirs[witness.name]}, IsWitness: true, ProgramFix: "the fix"}
+		witness.Apply(cfg)
+		c.raise(status.OfGate)
+		c.expect("firing gate")
+		c.kill("lb1")
+		c.raise(status.OfGate, status.OfProbe)
+		c.expect()
+		c.start("lb1")
+		c.expect("firing probe")
+
+		var report status.Node
+		witness.report(&report)
+		if a := report.Alarms; len(a) != 1 || a[0].Severity != status.Advice || !strings.HasSuffix(a[0].Text, "the fix") {
+			t.Errorf("without mail, the witness reports %v", a)
+		}
+		cfg.Senders = map[incident.Channels]Sender{incident.Mail: witness.program}
+		witness.Apply(cfg)
+		report.Alarms = nil
+		witness.report(&report)
+		if len(report.Alarms) > 0 {
+			t.Errorf("with mail, the witness reports %v", report.Alarms)
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/scriptoutput"
 )
 
 // programTimeout is how long notify_alarm may take for one message.
@@ -93,12 +94,8 @@ func runProgram(ctx context.Context, exec *script.Executor, cmd script.Command, 
 		run.Terminate()
 		return fmt.Errorf("the program did not finish within %v", programTimeout)
 	}
-	switch result := run.Result(); {
-	case result.OK():
-		return nil
-	case run.LastLine() != "":
-		return fmt.Errorf(`%s; it printed "%s"`, result, run.LastLine())
-	default:
-		return errors.New(result.String())
+	if result := run.Result(); !result.OK() {
+		return errors.New(result.String() + scriptoutput.Quote(run.LastLine()))
 	}
+	return nil
 }

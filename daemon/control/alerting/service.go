@@ -24,6 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/scriptoutput"
 )
 
 const (
@@ -61,6 +62,8 @@ type Config struct {
 	IsWitness bool
 	Senders   map[incident.Channels]Sender // by channel
 	Filter    incident.MailFilter
+	// ProgramFix is set on a witness that skips notify_alarm. It is a sentence that says how to change that.
+	ProgramFix string
 	// Dirs are where the ledger is stored, in order of preference.
 	Dirs []string
 }
@@ -219,17 +222,20 @@ func (s *Service) poll(members []incident.Member) *incident.Observation {
 	ctx, cancel := context.WithTimeout(s.ctx, pollTimeout)
 	defer cancel()
 	began := time.Now()
-	now := s.host.Status(host.WithLongTimeouts(ctx)) // or each busy node would be probed and reported
+	now := s.host.Status(host.WithCheckOutput(host.WithLongTimeouts(ctx))) // or each busy node would be probed and reported
 	if ctx.Err() != nil {
 		if s.ctx.Err() == nil {
 			s.set.Log.Warn("the poll for alarms has timed out, so alarm messages may be late; check this host's load", "timeout", pollTimeout)
 		}
 		return nil // it shows this node's shutdown or stall, and nothing about the others
 	}
-	s.shareVerdict(now.Summary())
+	s.shareVerdict(scriptoutput.Hide(now.Summary())) // systemd shows it to every user
 	in := incident.Input{Observation: incident.Observe(&now, s.config().Filter), Now: began, Reporter: members[0].Name}
 	for _, m := range members {
 		in.Channels |= m.Channels
+	}
+	if s.config().ProgramFix != "" {
+		in.Channels |= incident.Program // the message waits for a router
 	}
 	var added, lost []incident.Message
 	poll := incident.Poll{Nodes: len(now.Members), Instances: len(now.Instances)}
@@ -246,7 +252,8 @@ func (s *Service) poll(members []incident.Member) *incident.Observation {
 	s.journal(added)
 	for m := range slices.Values(lost) {
 		kind := phrase.Either(m.Pending.Has(incident.Mail), status.OfAlarmMail, status.OfAlarmProgram)
-		s.set.Log.Error("an alarm message could not be delivered and was dropped; run `keepmesh preflight --notify`", logalarm.RaiseAs(kind), "reason", m.Text)
+		s.set.Log.Warn("dropping an undelivered alarm message", "text", m.Text) // which may quote a script, so status gets only the code
+		s.set.Log.Error("an alarm message could not be delivered and was dropped; run `keepmesh preflight --notify`", logalarm.RaiseAs(kind), "reason", m.Reason)
 	}
 	if hasChanged {
 		s.exchange(members)

@@ -138,6 +138,17 @@ func WithSecrets(ctx context.Context) context.Context {
 // MaySeeSecrets reports whether ctx is derived from one that WithSecrets returned.
 func MaySeeSecrets(ctx context.Context) bool { return ctx.Value(secretsKey{}) != nil }
 
+type checkOutputKey struct{}
+
+// WithCheckOutput makes Host.Status include the output of tracked scripts, which may contain secrets.
+// Nothing from such a status may be passed on to an event or to the store.
+func WithCheckOutput(ctx context.Context) context.Context {
+	return context.WithValue(ctx, checkOutputKey{}, true)
+}
+
+// WantsCheckOutput reports whether ctx is derived from one that WithCheckOutput returned.
+func WantsCheckOutput(ctx context.Context) bool { return ctx.Value(checkOutputKey{}) != nil }
+
 // Respond replies with out, or with err and the given status code if err is not nil.
 func Respond(w http.ResponseWriter, out any, code int, err error) {
 	if err != nil {

@@ -31,6 +31,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 		return nil, err
 	}
 	v.Control.Altered = p.altered
+	v.Control.AlarmNeeds = p.alarmNeeds
 	missing, causes := ignoredInstances(c, p.problems)
 	v.Control.Unmade = missing
 	v.Control.NewErrors = newErrors(in, p)

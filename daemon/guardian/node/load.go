@@ -57,6 +57,7 @@ type parsed struct {
 	// forWitness is set for a pushed text on a witness. It is written for the interfaces, scripts and
 	// users of other hosts, so only its syntax is checked.
 	forWitness bool
+	alarmNeeds string // see settings.Control.AlarmNeeds
 	followed
 }
 
@@ -132,8 +133,10 @@ func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
 	}
 	c, problems := config.Load(in.text.Source, machine)
 	forWitness := c != nil && isWitness(in.mesh) && in.text.Mark.Version != 0
+	alarmNeeds := ""
 	if forWitness {
 		l.logWitnessRefusals(problems)
+		alarmNeeds = pushedCommandsForAlarm(in, problems)
 		problems = config.CheckForWitness(in.text.Source, in.readAs, in.node.others...)
 	}
 	l.report(problems)
@@ -158,7 +161,7 @@ func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
 		return nil, invalidAt(&problems[at], "%s", problems[at])
 	}
 	now, err := l.follow(c, withoutRefusals(problems), in, &machine, running)
-	return &parsed{model: c, problems: problems, forWitness: forWitness, followed: now}, err
+	return &parsed{model: c, problems: problems, forWitness: forWitness, alarmNeeds: alarmNeeds, followed: now}, err
 }
 
 // isFatal reports whether keepalived stops at a problem.

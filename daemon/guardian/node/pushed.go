@@ -1,6 +1,7 @@
 package node
 
 import (
+	"path/filepath"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -46,6 +47,39 @@ func withoutRefusals(problems []config.Problem) []config.Problem {
 func (l *loader) logWitnessRefusals(problems []config.Problem) {
 	if at := slices.IndexFunc(problems, isRefusal); at >= 0 {
 		l.log.Info("this witness ignores the lines that pushed_commands does not allow", "first", problems[at].String())
+	}
+}
+
+// pushedCommandsForAlarm returns a value of pushed_commands that allows a refused notify_alarm, or "" if
+// none is refused.
+func pushedCommandsForAlarm(in *input, problems []config.Problem) string {
+	isOfAlarm := func(p config.Problem) bool { return isRefusal(p) && p.Keyword == "notify_alarm" }
+	if !slices.ContainsFunc(problems, isOfAlarm) {
+		return ""
+	}
+	allowing := *in.mesh
+	allowing.PushedCommands = config.PushedCommands{}
+	opt := config.Options{NodeID: in.readAs, Others: in.node.others, PushedTo: &allowing}
+	c, _ := config.Load(in.text.Source, opt)
+	if c == nil || c.Global.NotifyAlarm == nil {
+		return ""
+	}
+	dir := filepath.Dir(c.Global.NotifyAlarm.Args[0])
+	allowing.PushedCommands = config.PushedCommands{Restricted: true, Dirs: slices.Concat(in.mesh.PushedCommands.Dirs, []string{dir})}
+	if _, remaining := config.Load(in.text.Source, opt); slices.ContainsFunc(remaining, isOfAlarm) {
+		return config.PushedCommands{}.String() // the path is relative, or a link that leaves its directory
+	}
+	return allowing.PushedCommands.String()
+}
+
+// restrictInheritedWitness gives a witness its default of pushed_commands after a restart. A guardian before
+// capability 16 hands over `any` in its place, and has checked that mesh.conf is unchanged.
+func (l *loader) restrictInheritedWitness(m *config.Mesh) {
+	if !isWitness(m) || m.PushedCommands.Restricted {
+		return
+	}
+	if onDisk, _ := config.LoadMesh(l.opt.MeshFile); isWitness(onDisk) && !onDisk.Has("pushed_commands") {
+		m.PushedCommands = onDisk.PushedCommands
 	}
 }
 
