@@ -34,12 +34,20 @@ func (p *process) relayRoutes(mux *http.ServeMux) {
 func (p *process) clusterStatus(ctx context.Context) status.Status {
 	began := time.Now()
 	in := p.collectStatus(ctx)
-	s := diagnose.Assemble(in)
+	s := assemble(ctx, &in)
 	isContested := slices.ContainsFunc(s.Instances, func(i status.Instance) bool { return i.Held == status.ByNobody || i.Held == status.ByTwo })
 	if isContested && changedWithin(append(in.Others, in.Self), time.Since(began)) {
-		return diagnose.Assemble(p.collectStatus(ctx))
+		return assemble(ctx, new(p.collectStatus(ctx)))
 	}
 	return s
+}
+
+// assemble leaves out the output of tracked scripts, unless ctx asks for it.
+func assemble(ctx context.Context, in *diagnose.Input) status.Status {
+	if host.WantsCheckOutput(ctx) {
+		return diagnose.Assemble(*in)
+	}
+	return diagnose.Assemble(in.WithoutCheckOutput())
 }
 
 // changedWithin reports whether an instance changed its state at most d before its node's report.

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/snapshot"
@@ -22,6 +23,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 func (p *process) statusRoutes(mux *http.ServeMux) {
@@ -30,7 +32,11 @@ func (p *process) statusRoutes(mux *http.ServeMux) {
 		if r.URL.Query().Has("slow") { // see host.HasLongTimeouts
 			timeout = slowReplyTimeout
 		}
-		host.ReplyCompact(w, http.StatusOK, p.nodeStatusWithin(r.Context(), timeout))
+		report := p.nodeStatusWithin(r.Context(), timeout)
+		if _, isMember := link.PeerFrom(r.Context()); !isMember && !host.MaySeeSecrets(r.Context()) {
+			report = diagnose.WithoutCheckOutput(report)
+		}
+		host.ReplyCompact(w, http.StatusOK, report)
 	})
 }
 

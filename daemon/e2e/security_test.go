@@ -161,6 +161,25 @@ virtual_server 10.7.0.100 80 {
 `)
 }
 
+// talkativeConf runs a script that fails and prints a secret: as a check, as a notify script and for a cloud.
+const talkativeConf = `vrrp_script talkative {
+    script /run/talkative
+    weight -1
+}
+vrrp_instance VI_talkative {
+    interface eth0
+    virtual_router_id 77
+    notify /run/talkative
+    cloud_address exec /run/talkative
+    track_script {
+        talkative
+    }
+    virtual_ipaddress {
+        10.7.0.177/24
+    }
+}
+`
+
 // expectEverySecretKeyword fails if secretsConf has no marker in a keyword that may have a secret.
 func expectEverySecretKeyword(t *testing.T) {
 	t.Helper()
@@ -190,7 +209,8 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 	plain := first.conf
 	for n, m := range f.nodes {
 		if m != witness {
-			m.conf += secretsConf(n + 1)
+			f.write(m.Host, "/run/talkative", 0o700, "#!/bin/sh\necho '\"db\" printed-"+marker+"'\nexit 7\n")
+			m.conf += secretsConf(n+1) + talkativeConf
 		}
 		f.start(m)
 	}
@@ -205,7 +225,8 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 			return s.Quorum.Have && s.Quorum.Alive == 3
 		}
 	}
-	f.cluster(first, "report the scripts and the listeners", hasAlarms("cannot access", "must print only", "the URL must be", "/bin/false ...", "without TLS or tokens", "accepts tokens without TLS"))
+	f.cluster(first, "report the scripts and the listeners", hasAlarms("cannot access", "must print only", "the URL must be", "/bin/false ...", "without TLS or tokens", "accepts tokens without TLS",
+		`(exit 7) with the output \"\"db`, `self: exit 7 with the output`, `; \"\"db`))
 	_, invited := f.cli(first, "cluster", "invite")
 	secrets := []string{marker, strings.TrimSpace(keyText), strings.Fields(joining.FindString(invited))[3]}
 
@@ -229,7 +250,7 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 	}
 	doc.Paths["/"] = map[string]any{"get": nil} // the page
 	queries := map[string][]string{
-		"/v1/explain": {"?what=VI_pass", "?what=VI_hmac", "?what=VI_exec", "?what=VI_endpoint", "?what=VI_token"},
+		"/v1/explain": {"?what=VI_pass", "?what=VI_hmac", "?what=VI_exec", "?what=VI_endpoint", "?what=VI_token", "?what=VI_talkative"},
 		"/v1/lvs":     {"?local=true"}, "/v1/config/text": {"?version=1"}, "/v1/kv": {"?key=config/head"},
 		"/v1/events": {"?age=1h"}, "/v1/cluster/events": {"?age=1h"},
 	}
@@ -250,9 +271,9 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 			}
 		}
 	}
-	for _, path := range []string{"/v1/config/differences", "/v1/lvs"} {
+	for _, path := range []string{"/v1/config/differences", "/v1/lvs", "/v1/status", "/v1/node", "/v1/explain?what=VI_talkative"} {
 		text := ""
-		f.eventually(path+" shows the arguments to a writer", func() bool { text = ask("GET", path, write); return strings.Contains(text, marker) }, func() string { return text })
+		f.eventually(path+" shows the secrets to a writer", func() bool { text = ask("GET", path, write); return strings.Contains(text, marker) }, func() string { return text })
 	}
 	f.cli(first, "reload") // its errors become events
 	crawl()
@@ -282,7 +303,7 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 	if code, text := as("65534", "config", "history"); code == 0 || !strings.Contains(text, "permission denied") {
 		t.Errorf("an ordinary user gets %d: %s", code, text)
 	}
-	if _, text := as("0", "config", "show", "--secrets"); !strings.Contains(text, marker) {
+	if code, text := as("0", "config", "show", "--secrets"); code == 0 || !strings.Contains(text, "may not read") {
 		t.Errorf("a user in group 0 gets %s", text)
 	}
 	if code, text := as("0", "cluster", "invite"); code == 0 || !strings.Contains(text, "may only read") {

@@ -52,7 +52,7 @@ const mask = "******"
 var takesNames = []string{"killall", "pgrep", "pidof", "pkill", "service", "systemctl"}
 
 // Mask hides the command's arguments where its output repeats them, as error messages often do.
-// Status shows such output to readers who may not see the arguments.
+// Such output reaches the log and the alarm messages, which never have the arguments.
 func (c Command) Mask(output string) string {
 	for _, arg := range c.maskedArgs() {
 		output = strings.ReplaceAll(output, arg, mask)

@@ -49,7 +49,8 @@ func listening(s *Server, cfg config.Mesh) http.Handler {
 	if !cfg.HTTPListen.IsValid() {
 		cfg.HTTPListen = netip.MustParseAddrPort(config.DefaultHTTPListen)
 	}
-	s.cache.last = &cachedStatus{at: time.Now().Add(time.Hour), json: func() ([]byte, error) { return []byte("{}"), nil }}
+	empty := func() ([]byte, error) { return []byte("{}"), nil }
+	s.cache.last = &cachedStatus{at: time.Now().Add(time.Hour), json: empty, jsonWithOutput: empty}
 	s.addOpenRoutes = func(mux *http.ServeMux) { mux.HandleFunc("GET /metrics", func(http.ResponseWriter, *http.Request) {}) }
 	mux := http.NewServeMux()
 	s.networkRoutes(mux, &cfg, nil)

@@ -1,6 +1,6 @@
 // Package api serves the HTTP API and the status page, and decides who may use them.
 //
-//	api.sock     ──▶ file permissions; only root writes ─┐
+//	api.sock     ──▶ file permissions, root or reader ───┐
 //	http_listen  ──▶ Host header, tokens, certificates ──┴─▶ parameters ──▶ turn ──▶ If-Match ──▶ audit ──▶ route
 //	the mesh port, authenticated by the link ──▶ routes for other members
 //

@@ -21,9 +21,9 @@ import (
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	var now status.Status
 	if strings.HasPrefix(r.Header.Get("Prefer"), "wait=") {
-		now = host.StatusForDecision(r.Context(), s.node)
+		now = host.StatusForDecision(statusContext(r), s.node)
 	} else {
-		now = s.node.Status(r.Context())
+		now = s.node.Status(statusContext(r))
 	}
 	if !notModified(w, r, stateTag(&now)) {
 		host.ReplyCompact(w, http.StatusOK, now)
@@ -33,7 +33,11 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 // serveCachedStatus is serveStatus for network clients.
 func (s *Server) serveCachedStatus(w http.ResponseWriter, r *http.Request) {
 	x := s.cache.get(pageMaxAge, 1)
-	text, err := x.json()
+	encode := x.json
+	if host.MaySeeSecrets(r.Context()) {
+		encode = x.jsonWithOutput
+	}
+	text, err := encode()
 	if err != nil {
 		host.Refuse(w, http.StatusInternalServerError, err)
 		return
@@ -64,7 +68,14 @@ func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {
 	if q.Refused(w) {
 		return
 	}
-	now := s.node.Status(r.Context())
+	now := s.node.Status(statusContext(r))
+	if !host.MaySeeSecrets(r.Context()) {
+		var err error
+		if now, err = withoutScriptOutput(&now); err != nil { // before the text joins and wraps the messages
+			host.Refuse(w, http.StatusInternalServerError, err)
+			return
+		}
+	}
 	if len(now.Explained(what)) == 0 {
 		host.Refuse(w, http.StatusNotFound, fmt.Errorf("no instance or sync group has the name or address %q", what))
 		return

@@ -13,12 +13,14 @@ import (
 
 // cachedStatus is one collection of the cluster's status, which serves many requests.
 type cachedStatus struct {
-	at     time.Time     // when the collection ended
-	took   time.Duration // how long it took
-	input  diagnose.Input
+	at     time.Time      // when the collection ended
+	took   time.Duration  // how long it took
+	input  diagnose.Input // without the output of tracked scripts, like status and json
 	status status.Status
 	etag   string
 	json   func() ([]byte, error) // encodes status once
+	// jsonWithOutput is json for clients that may see secrets.
+	jsonWithOutput func() ([]byte, error)
 }
 
 // StatusCache shares one collection of the cluster's status between network clients, because each
@@ -53,11 +55,13 @@ func (c *StatusCache) get(maxAge, costFactor time.Duration) *cachedStatus {
 		// Not the request's context: other requests wait for the same result.
 		ctx, cancel := context.WithTimeout(context.Background(), collectTimeout)
 		defer cancel()
-		x := &cachedStatus{input: c.collect(ctx)}
+		whole := c.collect(ctx)
+		x := &cachedStatus{input: whole.WithoutCheckOutput()}
 		x.status = diagnose.Assemble(x.input)
 		x.at, x.took = time.Now(), time.Since(began)
 		x.etag = stateTag(&x.status)
 		x.json = sync.OnceValues(func() ([]byte, error) { return json.Marshal(&x.status) })
+		x.jsonWithOutput = sync.OnceValues(func() ([]byte, error) { return json.Marshal(diagnose.Assemble(whole)) })
 		c.last = x
 	}
 	return c.last

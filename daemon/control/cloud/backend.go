@@ -203,7 +203,7 @@ func (s *Service) runner(c *script.Command) program.Runner {
 			out.Text = out.Masked // the output of a successful run is parsed
 		}
 		if result.Signal != 0 && !late {
-			out.Code, out.Text = unknownCode, out.Text+"\n"+result.String()
+			out.Code, out.Killed = unknownCode, result.String()
 		}
 		return out
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/timerfd"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
+	"github.com/keepmesh/keepmesh/internal/scriptoutput"
 )
 
 const (
@@ -197,10 +198,7 @@ func (n *Notifier) progressed(s *sequence) {
 
 // reportFailure is report with the last line that the script has printed.
 func (n *Notifier) reportFailure(o Object, problem string, process *script.Run) {
-	if line := process.LastLine(); line != "" {
-		problem += ` with the output "` + line + `"`
-	}
-	n.report(o, problem)
+	n.report(o, problem+scriptoutput.Quote(process.LastLine()))
 }
 
 // report sets the problem of an object's scripts, or clears it.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/scriptoutput"
 )
 
 // kinds maps the exit codes with a special meaning. 75 and 77 are from sysexits.h.
@@ -49,6 +50,7 @@ const (
 type Ended struct {
 	Code   int
 	Late   bool   // it was killed at the deadline
+	Killed string // names the signal that ended it before the deadline; empty if it has exited
 	Err    error  // why it did not run
 	Text   string // its standard output
 	Masked string // Text without the configured arguments, for messages; empty means Text
@@ -108,8 +110,9 @@ func (p *program) Self(ctx context.Context) (provider.Target, error) {
 	}
 	name := strings.TrimSpace(e.Text)
 	if name == nobody || len(name) > maxName || len(strings.Fields(name)) != 1 {
+		printed := fmt.Sprintf("%.80q", strings.TrimSpace(cmp.Or(e.Masked, name)))
 		return "", &provider.Error{Kind: provider.Refused, Call: "self", Words: fmt.Sprintf(
-			"it must print only this node's ID at the provider, as one word of at most %d bytes, but printed %.80q", maxName, strings.TrimSpace(cmp.Or(e.Masked, name)))}
+			"it must print only this node's ID at the provider, as one word of at most %d bytes, but has exited with 0%s", maxName, quoted(printed[1:len(printed)-1]))}
 	}
 	self := provider.Target(name)
 	p.self.Store(&self)
@@ -201,21 +204,25 @@ func (p *program) Move(ctx context.Context, addresses []netip.Addr, to provider.
 
 // failure returns the error of a run, or nil.
 func (e *Ended) failure(call string) *provider.Error {
-	out := &provider.Error{Call: call, Words: cmp.Or(lastWords(e.Text), lastWords(e.Stderr)), Pause: e.seconds(retryWord)}
+	out := &provider.Error{Call: call, Pause: e.seconds(retryWord)}
+	output := quoted(cmp.Or(lastWords(e.Text), lastWords(e.Stderr)))
 	switch {
 	case e.Err != nil:
 		out.Words, out.Err = e.Err.Error(), e.Err
 	case e.Late:
 		out.Kind, out.Err = provider.Uncertain, context.DeadlineExceeded
-		out.Words = strings.TrimPrefix(out.Words+"; it was killed at its deadline", "; ")
+		out.Words = "it was killed at its deadline" + output
 	case e.Code == 0:
 		return nil
 	default:
 		out.Kind = kinds[e.Code]
+		out.Words = cmp.Or(e.Killed, "exit "+strconv.Itoa(e.Code)) + output
 	}
-	out.Words = cmp.Or(out.Words, "it printed nothing")
 	return out
 }
+
+// quoted returns the clause about a program's output, which only some clients may see.
+func quoted(output string) string { return cmp.Or(scriptoutput.Quote(output), " without any output") }
 
 // lastWords returns the last line of an output that is not a reply.
 func lastWords(text string) (last string) {

@@ -66,11 +66,11 @@ func TestFailures(t *testing.T) {
 		kind  provider.Kind
 		text  string
 	}{
-		{Ended{Code: 1, Text: "connecting\nconnection refused\n"}, provider.Unreached, "move: connection refused"},
-		{Ended{Code: 2, Text: "no answer"}, provider.Uncertain, "move: no answer"},
-		{Ended{Code: 75, Text: "FAILOVER_LOCKED"}, provider.Busy, "move: FAILOVER_LOCKED"},
-		{Ended{Code: 77}, provider.Denied, "move: it printed nothing"},
-		{Ended{Late: true}, provider.Uncertain, "move: it was killed at its deadline"},
+		{Ended{Code: 1, Text: "connecting\nconnection refused\n"}, provider.Unreached, `move: exit 1 with the output "connection refused"`},
+		{Ended{Code: 2, Text: "no answer"}, provider.Uncertain, `move: exit 2 with the output "no answer"`},
+		{Ended{Code: 75, Text: "FAILOVER_LOCKED"}, provider.Busy, `move: exit 75 with the output "FAILOVER_LOCKED"`},
+		{Ended{Code: 77}, provider.Denied, "move: exit 77 without any output"},
+		{Ended{Late: true}, provider.Uncertain, "move: it was killed at its deadline without any output"},
 		{Ended{Err: errors.New("exec format error")}, provider.Unreached, "move: exec format error"},
 	} {
 		err := New(says(c.ended, new([]string))).Move(t.Context(), []netip.Addr{one}, "4712")
@@ -100,7 +100,7 @@ func TestStandardErrorIsOnlyQuoted(t *testing.T) {
 		t.Errorf("got %q, %v, %v", self, err, places)
 	}
 	err = New(says(Ended{Code: 76, Text: "retry-after 60\n", Stderr: "slow down\n"}, new([]string))).Ready(t.Context())
-	if e := provider.As(err, false); e.Kind != provider.Throttled || e.Pause != time.Minute || e.Error() != "read: slow down" {
+	if e := provider.As(err, false); e.Kind != provider.Throttled || e.Pause != time.Minute || e.Error() != `read: exit 76 with the output "slow down"` {
 		t.Errorf("got %+v", e)
 	}
 }
