@@ -54,7 +54,7 @@ func editCommand() *cobra.Command {
 			return os.RemoveAll(dir)
 		},
 	}
-	p.flags(cmd)
+	p.changeFlags(cmd)
 	return cmd
 }
 

@@ -102,7 +102,7 @@ func writeHistory(w io.Writer, history []versions.Entry, inForce, conflict uint6
 }
 
 func rollbackCommand() *cobra.Command {
-	var p pusher
+	p := pusher{options: versions.Options{Rollback: true}}
 	cmd := &cobra.Command{
 		Use: "rollback N", Short: "Push an earlier version again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "revert"},
 		Example: "  keepmesh config rollback 12\n  keepmesh config rollback --yes --watch 5s 12",

@@ -35,6 +35,16 @@ type Configs struct {
 	Members []string       `json:"members"`
 	// IDs has, by name, the members that select their @id lines by another ID, such as that of -i.
 	IDs map[string]string `json:"ids,omitempty"`
+	// Probes has the plans and pushes on Node that are probing their new addresses.
+	Probes []ProbeProgress `json:"probes,omitempty"`
+}
+
+// ProbeProgress is the progress of the probes before a push.
+type ProbeProgress struct {
+	Hash   string `json:"hash"`    // inforce.TextHash of the configuration
+	Done   int    `json:"done"`    // addresses that have a result
+	Total  int    `json:"total"`   // addresses that need one
+	LeftMS int64  `json:"left_ms"` // estimated when Done last changed
 }
 
 // IDOf returns the name by which a member selects its @id lines.
@@ -144,6 +154,9 @@ type ConfigPush struct {
 	Options versions.Options `json:"options"`
 	// Secrets shows changed passwords and keys in the effects instead of masking them.
 	Secrets bool `json:"secrets,omitempty"`
+	// Planned means that the client has just requested the plan of this push, whose probes then count for it.
+	// Those of a long list of addresses count in any case.
+	Planned bool `json:"planned,omitempty"`
 }
 
 // watchTime is the default canary time for a push given as Text.
@@ -182,7 +195,9 @@ type ConfigAnswer struct {
 	Shared bool `json:"shared,omitempty"`
 	// Away lists the unreachable members, which get the version when they return.
 	Away []string `json:"away,omitempty"`
-	// Unprobed counts the new addresses that no node has probed, so another host may use them.
+	// Losses, in a plan, would refuse the push without Options.AllowLoss.
+	Losses effects.Losses `json:"losses,omitzero"`
+	// Unprobed counts the new addresses of a rollback that no node has probed, so another host may use them.
 	Unprobed int `json:"unprobed,omitempty"`
 	// Blocked says why nothing can be pushed at the moment, and what to do.
 	Blocked string `json:"blocked,omitempty"`
@@ -246,7 +261,8 @@ func (c *Client) PlanConfig(ctx context.Context, p ConfigPush) (ConfigAnswer, er
 	return c.postConfig(ctx, "/v1/config/plan", &p)
 }
 
-// PushConfig starts a push, unless a node rejects the configuration.
+// PushConfig starts a push, unless a node rejects the configuration or it has losses that the options do not
+// accept. Like PlanConfig, it may probe new addresses for about two minutes.
 func (c *Client) PushConfig(ctx context.Context, p ConfigPush) (ConfigAnswer, error) {
 	return c.postConfig(ctx, "/v1/config/push", &p)
 }

@@ -51,7 +51,7 @@ func (o *pairOverlapper) preparePush(m *member) func() bool {
 	o.write(m.Host, file, 0o600, pushText(fmt.Sprint("# ", number), numberedVIP(number)+"/24"))
 	pace := []string{"--now", "--watch=200ms"}[o.rand.IntN(2)]
 	return func() bool {
-		ok := o.try(m, "config", "push", "--yes", pace, "--comment", strconv.Itoa(number), file)
+		ok := o.try(m, "config", "push", "--yes", "--allow-loss", pace, "--comment", strconv.Itoa(number), file)
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.attempts = append(o.attempts, pushAttempt{number, m, ok})

@@ -76,7 +76,7 @@ func (o *overlapper) draw() operation {
 		file := fmt.Sprintf("/run/push-%d.conf", o.pushes%4)
 		o.write(m.Host, file, 0o600, overlapText(o.pushes))
 		pace := []string{"--now", "--watch=200ms"}[o.rand.IntN(2)]
-		op.name, op.reads, op.run = "push "+pace, true, func() { o.command(m, nil, "config", "push", "--yes", pace, file) }
+		op.name, op.reads, op.run = "push "+pace, true, func() { o.command(m, nil, "config", "push", "--yes", "--allow-loss", pace, file) }
 	case kind == 7:
 		op.name, op.moves, op.run = "failover", true, func() { o.command(m, nil, "failover", fleetName) }
 	case kind == 8:

@@ -31,7 +31,8 @@ func TestPushFromACIJob(t *testing.T) {
 		{pushText(""), "plan --json", 0, `"changed": true`},
 		{"", "plan --json", 1, "would end all service"},
 		{"", "push --yes --now", 1, ""},
-		{pushText(""), "push --yes --now", 0, "WARNING: n1, n2 will no longer have " + second},
+		{pushText(""), "push --yes --now", 1, ""},
+		{pushText(""), "push --yes --allow-loss --now", 0, "WARNING: n1, n2 will no longer have " + second},
 	} {
 		f.holds(second, "n1")
 		if code, out := piped(step.text, step.command); code != step.code || !strings.Contains(out, step.prints) {

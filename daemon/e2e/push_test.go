@@ -33,11 +33,12 @@ func pushText(more string, vips ...string) string {
 `, fleetName, fleetVRID, more, fleetVIP, strings.Join(vips, "\n        "))
 }
 
-// push pushes a configuration from a node, and returns the exit code and output.
+// push pushes a configuration from a node, and returns the exit code and output. It allows losses, because the
+// tests tell versions apart by their addresses.
 func (f *fleet) push(m *member, text string, args ...string) (int, string) {
 	f.t.Helper()
 	f.write(m.Host, pushFile, 0o600, text)
-	return f.cli(m, append([]string{"config", "push", "--yes", pushFile}, args...)...)
+	return f.cli(m, append([]string{"config", "push", "--yes", "--allow-loss", pushFile}, args...)...)
 }
 
 func (f *fleet) pushed(m *member, text string, args ...string) string {
@@ -54,7 +55,7 @@ func (f *fleet) pushed(m *member, text string, args ...string) string {
 func (f *fleet) pushAndInterrupt(m *member, text string, args ...string) uint64 {
 	f.t.Helper()
 	f.write(m.Host, pushFile, 0o600, text)
-	argv := append([]string{binary, "config", "push", "--yes", "--run-dir", lab.RunDir, pushFile}, args...)
+	argv := append([]string{binary, "config", "push", "--yes", "--allow-loss", "--run-dir", lab.RunDir, pushFile}, args...)
 	command, err := m.Start(lab.Cmd{Argv: argv})
 	if err != nil {
 		f.t.Fatal(err)

@@ -182,7 +182,7 @@ func TestPeerOfAPairIsReplaced(t *testing.T) {
 
 	const warning = "no node serves if either one stops.*witness.*availability"
 	f.write(n2.Host, pushFile, 0o600, pushText("fencing_policy quorum"))
-	f.exits(n2, "config push --yes --now "+pushFile, 0, warning)
+	f.exits(n2, "config push --yes --allow-loss --now "+pushFile, 0, warning)
 	f.exits(n2, "status --wait 20s", 0)
 	f.exits(n2, "status --check", 1, warning)
 	f.exits(n2, "maintenance on --yes", 0, warning)

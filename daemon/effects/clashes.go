@@ -16,6 +16,7 @@ type Router struct {
 	// Now is the configuration that it runs, or nil. Next is the one that it gets, immediately or
 	// later as Keeps says; nil if it keeps Now.
 	Now, Next *config.Config
+	Due       *config.Config // Member.Due; only ByPush sets it
 	Keeps     Keeping
 	Sources   []netip.Addr // the source addresses of its adverts, if known
 	// Lists means that it rejects adverts whose address list differs from its own, as keepalived

@@ -46,7 +46,7 @@ func ByPush(members []Member, takes func(name string) bool, next func(name strin
 		if takes(r.Name) {
 			r.Now, r.Keeps = m.Runs, Reached
 		}
-		r.Next = next(r.Name)
+		r.Next, r.Due = next(r.Name), m.Due
 		out = append(out, r)
 		// A node that has just joined may still run another configuration, so judge it by Due as
 		// well.

@@ -106,6 +106,12 @@ type Options struct {
 	Confirm time.Duration `json:"confirm,omitempty"`
 	Force   bool          `json:"force,omitempty"`
 	Skip    []string      `json:"skip,omitempty"`
+	// AllowLoss accepts effects.Losses, and SkipProbes that new addresses are not probed. Force implies both.
+	AllowLoss  bool `json:"allow_loss,omitempty"`
+	SkipProbes bool `json:"skip_probes,omitempty"`
+	// Rollback marks the return to an earlier version, which must not wait. It accepts effects.Losses short
+	// of the end of all service, and probes only as many addresses as one round allows.
+	Rollback bool `json:"rollback,omitempty"`
 }
 
 // Node identifies a node that takes part in a push.

@@ -14,6 +14,7 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 //go:generate go tool oapi-codegen -generate types,client -package main -o api.gen.go ../../daemon/control/web/openapi.json
@@ -103,6 +104,9 @@ func push(ctx context.Context, c *ClientWithResponses, file string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
+	}
+	if !utf8.Valid(text) {
+		return fmt.Errorf("%s is not UTF-8, and JSON would alter it; use keepmesh config push", file)
 	}
 	whole, now := string(text), true
 	began, err := c.ConfigPushWithResponse(ctx, nil, ConfigPush{Text: &whole, Options: &Options{Now: &now}})

@@ -50,7 +50,7 @@ func TestAnsible(t *testing.T) {
 	s := threeNodes(t, "lb")
 	play := func(wantChanges bool, args ...string) {
 		t.Helper()
-		changed, out, err := s.playbook(append(args, "-e", `{"keepmesh_push_options": ["--now"]}`)...)
+		changed, out, err := s.playbook(append([]string{"-e", `{"keepmesh_push_options": ["--now"]}`}, args...)...)
 		if err != nil || (changed != "0 0 0") != wantChanges {
 			t.Fatalf("%v: %v; changes: %s\n%s", args, err, changed, out)
 		}
@@ -73,7 +73,7 @@ func TestAnsible(t *testing.T) {
 
 	play(true, "--check", "-e", "service_address=10.0.0.101/24")
 	play(false)
-	play(true, "-e", "service_address=10.0.0.101/24")
+	play(true, "-e", "service_address=10.0.0.101/24", "-e", `{"keepmesh_push_options": ["--now", "--allow-loss"]}`)
 	s.holds("10.0.0.101", "lb1")
 
 	if _, out, err := s.playbook("-e", "service_address=nonsense"); err == nil || !strings.Contains(out, "failed to validate") {

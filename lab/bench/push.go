@@ -91,7 +91,7 @@ func (y *system) pushes(ctx context.Context, times int) {
 		before := y.others(kernels, named)
 		y.tape.keepFrom(lab.Now() - 2*y.setup.interval)
 		end, from := watch(), lab.Now()
-		n.cli(ctx, "config", "push", "--yes", "--now", pushed)
+		n.cli(ctx, "config", "push", "--yes", "--allow-loss", "--now", pushed) // it replaces the previous extra address
 		took := lab.Now() - from
 		sleep(ctx, 3*y.setup.interval)
 		if k == 0 {

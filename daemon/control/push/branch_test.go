@@ -22,7 +22,7 @@ var withLeases = strings.Replace(withMore(), "priority 100", "fencing_policy quo
 // pushAlone pushes additional addresses to the survivor of a pair, and waits until they are active.
 func (n *node) pushAlone(addresses ...string) {
 	n.w.t.Helper()
-	a, err := n.pushes(withMore(addresses...), versions.Options{Now: true})
+	a, err := n.pushes(withMore(addresses...), versions.Options{AllowLoss: true, Now: true})
 	time.Sleep(10 * time.Second)
 	if runs := n.ActiveConfig(); err != nil || runs.Version != a.Version || runs.Trial != "" {
 		n.w.t.Fatalf("%s runs %+v after the push %+v (%v)", n.name, runs, a, err)
@@ -32,7 +32,7 @@ func (n *node) pushAlone(addresses ...string) {
 // beginTrial pushes additional addresses, and leaves the push waiting for its confirmation.
 func (n *node) beginTrial(addresses ...string) {
 	n.w.t.Helper()
-	if _, err := n.pushes(withMore(addresses...), versions.Options{Now: true, Confirm: time.Hour}); err != nil {
+	if _, err := n.pushes(withMore(addresses...), versions.Options{AllowLoss: true, Now: true, Confirm: time.Hour}); err != nil {
 		n.w.t.Fatal(err)
 	}
 	time.Sleep(10 * time.Second)

@@ -20,9 +20,12 @@ import (
 
 // judgeClashes reports whether a push would give an address two holders, take a member's own, or end
 // all service.
-func (c *Pusher) judgeClashes(routers []effects.Router) effects.Verdict {
+func (c *Pusher) judgeClashes(routers []effects.Router, opt *versions.Options) effects.Verdict {
 	v := effects.Judge(routers)
-	v.Refusal = cmp.Or(effects.TakesOwn(routers, ownAddresses(c.set.View())), v.Refusal, endOfService(routers))
+	v.Refusal = cmp.Or(effects.TakesOwn(routers, ownAddresses(c.set.View())), v.Refusal)
+	if !opt.AllowLoss {
+		v.Refusal = cmp.Or(v.Refusal, endOfService(routers, phrase.Either(opt.Rollback, "--force", "--allow-loss")))
+	}
 	if h, _ := c.Head(); h.Kept == 0 {
 		v.Refusal = cmp.Or(v.Refusal, splitByEdits(routers))
 	}

@@ -30,8 +30,8 @@ func servicesOf(c *config.Config) (names []string) {
 
 // endOfService returns the refusal of a version that has no service for any node, while some node has
 // one now. It returns "" otherwise. No rollback would notice that, because every address that is
-// configured still has a holder.
-func endOfService(routers []effects.Router) string {
+// configured still has a holder. flag is the option that accepts it.
+func endOfService(routers []effects.Router, flag string) string {
 	var ended []string
 	for _, r := range routers {
 		if len(servicesOf(r.Next)) > 0 {
@@ -44,5 +44,5 @@ func endOfService(routers []effects.Router) string {
 	}
 	slices.Sort(ended)
 	return fmt.Sprintf("this configuration has no virtual address and no virtual server, so it would end all service (%s); "+
-		"check that the file and its includes are complete, or add --force", phrase.FirstOf(slices.Compact(ended), maxEndedServices))
+		"check that the file and its includes are complete, or add %s", phrase.FirstOf(slices.Compact(ended), maxEndedServices), flag)
 }

@@ -9,9 +9,11 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -41,6 +43,7 @@ type addressChecker struct {
 	hosts    *hostAddressCache
 	detector *duplicateDetector
 	peers    *peerClient
+	scans    scanState
 
 	// The functions are those of Settings.
 	view func() mesh.View
@@ -50,84 +53,96 @@ type addressChecker struct {
 // newAddressCheck is the result for a push none of whose new addresses is known to be in use.
 type newAddressCheck struct {
 	unused   []string // those for which any later reply from another host is a duplicate IP, sorted
-	unprobed int      // how many no node has probed, although the configuration allows probes
+	unprobed int      // how many a rollback has left without a probe
 }
 
-// checkNewAddresses has the nodes probe the addresses that a push adds, and returns an error if
-// another host has one. Nodes up to capability 8 may lack the route, and then probe nothing. With
-// force, no node probes.
-func (k *addressChecker) checkNewAddresses(ctx context.Context, routers []effects.Router, force bool) (out newAddressCheck, err error) {
-	if force {
+// scanOptions describe the request for which addresses are probed.
+type scanOptions struct {
+	versions.Options
+	hash      string // inforce.TextHash of the configuration
+	isPlan    bool
+	isPlanned bool // see client.ConfigPush.Planned
+}
+
+// checkNewAddresses has the nodes probe the addresses that a push adds. It returns an error if another host
+// has one, or if they cannot all be probed. With Force, no node probes.
+func (k *addressChecker) checkNewAddresses(ctx context.Context, routers []effects.Router, opt *scanOptions) (out newAddressCheck, err error) {
+	if opt.Force {
 		return out, nil
 	}
 	meshConf := cmp.Or(k.text().Mesh, &config.Mesh{})
 	if err := k.checkHostAddresses(ctx, routers, meshConf); err != nil {
 		return out, err
 	}
-	requests := usageRequests(routers, gossipedAddresses(k.view()), meshConf)
-	names := slices.Sorted(maps.Keys(requests))
-	ctx, cancel := context.WithTimeout(ctx, usageTime+pollTime)
-	defer cancel()
-	replies := host.Parallel(names, func(name string) *usageReply {
-		if name == k.name {
-			return k.detector.usage(ctx, requests[name])
-		}
-		n, err := memberNamed(k.view(), name)
-		if err != nil {
-			return nil
-		}
-		ctx, cancel := whileMember(ctx, k.view, n.UUID)
-		defer cancel()
-		var reply usageReply
-		if k.peers.call(ctx, n, "/v1/config/usage", requests[name], &reply) != nil {
-			return nil
-		}
-		return &reply
-	})
-	local := map[netip.Addr]bool{}
-	for _, reply := range replies {
-		if reply != nil {
-			for _, a := range reply.Local {
-				local[a] = true
-			}
-		}
+	s := &scan{
+		requests: usageRequests(routers, gossipedAddresses(k.view()), meshConf), send: k.send,
+		replies: map[string]*usageReply{}, failed: map[probeTask]bool{},
 	}
-	for n, reply := range replies {
-		if reply == nil {
-			continue
-		}
-		for _, x := range reply.Used {
-			if !local[x.Prefix.Addr()] {
-				return out, x.refusal(names[n])
-			}
-		}
-		for _, a := range requests[names[n]].Addresses {
-			isShared := slices.ContainsFunc(replies, func(r *usageReply) bool { return r != nil && r.mayBeShared(a.Prefix.Addr()) })
-			if !isShared && !local[a.Prefix.Addr()] && !a.NoProbe {
-				out.unused = append(out.unused, a.Prefix.Addr().String())
-			}
-		}
+	switch {
+	case opt.SkipProbes:
+		return out, s.survey(ctx)
+	case opt.Rollback:
+		_, err = s.round(ctx, s.requests)
+	default:
+		err = k.probeAll(ctx, s, opt)
 	}
-	slices.Sort(out.unused)
-	out.unused = slices.Compact(out.unused)
-	out.unprobed = countUnprobed(requests, replies, local)
-	return out, nil
+	if err != nil {
+		return out, err
+	}
+	return newAddressCheck{unused: s.unused(), unprobed: len(s.pending())}, nil
 }
 
-// countUnprobed returns how many of the requested addresses no node has probed. local are those of the members.
-func countUnprobed(requests map[string]*usageRequest, replies []*usageReply, local map[netip.Addr]bool) int {
-	unprobed := map[netip.Addr]bool{}
-	for _, q := range requests {
-		for _, a := range q.Addresses {
-			address := a.Prefix.Addr()
-			isProbed := slices.ContainsFunc(replies, func(r *usageReply) bool { return r.hasProbed(address) })
-			hasNoARP := slices.ContainsFunc(replies, func(r *usageReply) bool { return r != nil && slices.Contains(r.NoARP, address) })
-			if !isProbed && !local[address] && !a.NoProbe && !hasNoARP {
-				unprobed[address] = true
-			}
+// probeAll probes every address that has no result from the plan of the push.
+func (k *addressChecker) probeAll(ctx context.Context, s *scan, opt *scanOptions) error {
+	planned := k.scans.takePlan(opt.hash)
+	if err := s.survey(ctx); err != nil {
+		return err
+	}
+	// The plan of another command may be minutes old, so a short list is probed again.
+	if !opt.isPlan && (opt.isPlanned || len(s.pending()) > shortList) {
+		s.add(planned)
+	}
+	defer k.scans.endProgress(s)
+	err := s.probeAll(ctx, func(p client.ProbeProgress) {
+		p.Hash = opt.hash
+		k.scans.setProgress(s, p)
+	})
+	if err == nil && opt.isPlan {
+		k.scans.keepPlan(opt.hash, s.replies)
+	}
+	return err
+}
+
+// send implements scan.send.
+func (k *addressChecker) send(ctx context.Context, requests map[string]*usageRequest) map[string]*usageReply {
+	ctx, cancel := context.WithTimeout(ctx, usageTime+pollTime)
+	defer cancel()
+	names := slices.Collect(maps.Keys(requests))
+	replies := map[string]*usageReply{}
+	for n, reply := range host.Parallel(names, func(name string) *usageReply { return k.usageOn(ctx, name, requests[name]) }) {
+		if reply != nil {
+			replies[names[n]] = reply
 		}
 	}
-	return len(unprobed)
+	return replies
+}
+
+// usageOn sends a request to a node, which may be this one. It returns nil if there is no reply.
+func (k *addressChecker) usageOn(ctx context.Context, name string, q *usageRequest) *usageReply {
+	if name == k.name {
+		return k.detector.usage(ctx, q)
+	}
+	n, err := memberNamed(k.view(), name)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := whileMember(ctx, k.view, n.UUID)
+	defer cancel()
+	var reply usageReply
+	if k.peers.call(ctx, n, "/v1/config/usage", q, &reply) != nil {
+		return nil
+	}
+	return &reply
 }
 
 // subject names the address in a message.
@@ -194,13 +209,20 @@ func usageRequests(routers []effects.Router, known map[netip.Addr]bool, meshConf
 // newAddresses returns the virtual and static addresses of a node's configuration that are not known.
 func newAddresses(c *config.Config, known map[netip.Addr]bool, meshConf *config.Mesh) (list []newAddress) {
 	translated, _ := translate.VRRP(c, meshConf)
+	parents := map[string]string{} // a VMAC may not exist yet, so its address is probed on the parent
+	for _, i := range translated.Instances {
+		for _, v := range i.Virtuals {
+			parents[v.Name] = v.Parent
+		}
+	}
 	for n, i := range c.Instances {
 		for _, a := range i.Addresses() {
 			if known[a.Prefix.Addr()] {
 				continue
 			}
+			dev := cmp.Or(a.Dev, i.Interface, c.Global.DefaultInterface)
 			list = append(list, newAddress{
-				Prefix: a.Prefix, Dev: cmp.Or(a.Dev, i.Interface, c.Global.DefaultInterface),
+				Prefix: a.Prefix, Dev: cmp.Or(parents[dev], dev),
 				Instance: i.Name, Family: int(i.Family), VRID: i.VRID, AdvertMS: i.AdvertInterval.Milliseconds(),
 				Sharers: sharersOf(c, i, a.Prefix.Addr()), NoProbe: translated.Instances[n].LANProbe == config.Off,
 			})

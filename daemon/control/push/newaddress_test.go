@@ -54,16 +54,3 @@ func TestUnusedAddressIsWatchedForDuplicates(t *testing.T) {
 		n.end(began.Version)
 	})
 }
-
-func TestUnprobedAddressesAreCounted(t *testing.T) {
-	var list []newAddress
-	at := func(n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, n}) }
-	for n := range byte(7) {
-		list = append(list, newAddress{Prefix: netip.PrefixFrom(at(n), 24), NoProbe: n == 0})
-	}
-	requests := map[string]*usageRequest{"lb1": {list}, "lb2": {list}, "lb3": {list}}
-	replies := []*usageReply{{Silent: []netip.Addr{at(1)}, NoARP: []netip.Addr{at(6)}}, {Shared: true, Replied: []netip.Addr{at(2)}}, nil}
-	if got := countUnprobed(requests, replies, map[netip.Addr]bool{at(3): true}); got != 2 {
-		t.Errorf("got %d, want 2", got)
-	}
-}

@@ -76,7 +76,7 @@ func (w *world) run(version uint64) {
 // inForce pushes text, waits until it is active on all nodes, and returns its version.
 func (w *world) inForce(text string) uint64 {
 	w.t.Helper()
-	a, err := w.nodes[0].pushes(text, versions.Options{Now: true})
+	a, err := w.nodes[0].pushes(text, versions.Options{AllowLoss: true, Now: true})
 	if err != nil || a.ID == "" {
 		w.t.Fatalf("%+v, %v", a, err)
 	}
@@ -123,7 +123,7 @@ func TestHarmfulPushIsRolledBack(t *testing.T) {
 				w.mu.Lock()
 				c.harm(w.nodes[1])
 				w.mu.Unlock()
-				a, err := w.nodes[0].pushes(c.text, versions.Options{Watch: 3 * time.Second})
+				a, err := w.nodes[0].pushes(c.text, versions.Options{AllowLoss: true, Watch: 3 * time.Second})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -31,7 +31,7 @@ type usageRequest struct {
 	Addresses []newAddress `json:"addresses"`
 }
 
-// usageReply is the result of a usageRequest. A long list is probed only in part.
+// usageReply is the result of a usageRequest. A node probes only a part of a long list; see scan.
 type usageReply struct {
 	Local []netip.Addr  `json:"local,omitempty"` // this node has them already
 	Used  []usedAddress `json:"used,omitempty"`
@@ -41,18 +41,24 @@ type usageReply struct {
 	Silent []netip.Addr `json:"silent,omitempty"`
 	// Replied are the addresses whose probe got a reply. Nodes before capability 14 list none.
 	Replied []netip.Addr `json:"replied,omitempty"`
-	// NoARP are the addresses whose interface has neither ARP nor neighbour discovery, such as lo. Nodes
-	// before capability 15 list none.
+	// NoARP are the addresses whose interface has neither ARP nor neighbour discovery, such as lo. From
+	// capability 16 on, that includes a LAN that is known to drop all probes.
 	NoARP []netip.Addr `json:"no_arp,omitempty"`
+	// Down are the addresses whose interface is down, so that silence would prove nothing. GapMS is the longest
+	// vrrp_garp_interval or vrrp_gna_interval of the interfaces. Nodes before capability 16 report neither.
+	Down  []netip.Addr `json:"down,omitempty"`
+	GapMS int64        `json:"gap_ms,omitempty"`
 }
 
-// hasProbed reports whether the node has a result for an address. r is nil if the node did not reply.
-func (r *usageReply) hasProbed(a netip.Addr) bool {
-	if r == nil {
-		return false
-	}
-	isUnlisted := r.Shared && len(r.Replied) == 0
-	return isUnlisted || slices.Contains(r.Silent, a) || slices.Contains(r.Replied, a)
+// add adds a later reply of the same node, except for Used.
+func (r *usageReply) add(later *usageReply) {
+	r.Local = append(r.Local, later.Local...)
+	r.Silent = append(r.Silent, later.Silent...)
+	r.Replied = append(r.Replied, later.Replied...)
+	r.NoARP = append(r.NoARP, later.NoARP...)
+	r.Down = append(r.Down, later.Down...)
+	r.Shared = r.Shared || later.Shared
+	r.GapMS = max(r.GapMS, later.GapMS)
 }
 
 // mayBeShared reports whether a later reply for an address may be harmless.
@@ -110,10 +116,9 @@ func (d *duplicateDetector) usage(ctx context.Context, q *usageRequest) *usageRe
 			d.log.Debug("cannot probe a new address", "iface", x.Dev, "address", x.Prefix.Addr(), "err", err)
 			continue
 		}
-		if result.Replied() {
-			reply.Replied = append(reply.Replied, x.Prefix.Addr())
-		} else {
+		if !result.Replied() {
 			reply.Silent = append(reply.Silent, x.Prefix.Addr())
+			continue
 		}
 		for mac := range result.MACs {
 			who := replier{mac, x.VRID, fmt.Sprint(x.Sharers)}
@@ -131,6 +136,9 @@ func (d *duplicateDetector) usage(ctx context.Context, q *usageRequest) *usageRe
 			}
 			reply.Used = append(reply.Used, usedAddress{newAddress: x.newAddress, MAC: mac.String(), IsGateway: x.isGateway})
 		}
+		if ctx.Err() == nil { // otherwise the test of the host was cut short, and the next round repeats it
+			reply.Replied = append(reply.Replied, x.Prefix.Addr())
+		}
 	}
 	return reply
 }
@@ -141,6 +149,10 @@ func (d *duplicateDetector) usageProbes(addresses []newAddress) (probes []usageP
 	reply = &usageReply{}
 	snap := d.last()
 	isLocal := localAddresses(&snap)
+	isDown := map[string]bool{} // a snapshot may omit an interface that is not in use yet
+	for l := range xslices.Refs(snap.Links) {
+		isDown[l.Name] = !l.Up
+	}
 	gateways := map[string][]netip.Addr{}
 	for _, a := range addresses {
 		address := a.Prefix.Addr()
@@ -158,13 +170,16 @@ func (d *duplicateDetector) usageProbes(addresses []newAddress) (probes []usageP
 		x.request.FromZero = !x.isGateway && support != lan.ZeroDropped
 		x.last = d.probes.Record(x.request.Target)
 		isSilent := x.last.Newer(silenceFor) && !x.last.Replied()
-		canProbe := x.isGateway || (!a.NoProbe && support != lan.AllDropped)
+		link := lan.Link(&snap, a.Dev)
+		reply.GapMS = max(reply.GapMS, link.GapMS)
 		switch {
-		case lan.Link(&snap, a.Dev).NoARP:
+		case link.NoARP, support == lan.AllDropped && !x.isGateway:
 			reply.NoARP = append(reply.NoARP, address)
+		case isDown[a.Dev]:
+			reply.Down = append(reply.Down, address)
 		case isSilent:
 			reply.Silent = append(reply.Silent, address)
-		case canProbe:
+		case x.isGateway || !a.NoProbe:
 			probes = append(probes, x)
 		}
 	}

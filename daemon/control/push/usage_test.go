@@ -63,7 +63,7 @@ func (n *neighbour) Drain(f func(netif.Seen)) error {
 func (n *neighbour) detector() *duplicateDetector {
 	last := func() ipc.Snapshot {
 		return ipc.Snapshot{
-			Links:     []ipc.LinkStatus{{Name: "eth0", Addrs: []string{"10.0.0.2/24", "fd00::2/64"}}},
+			Links:     []ipc.LinkStatus{{Name: "eth0", Up: true, Addrs: []string{"10.0.0.2/24", "fd00::2/64"}}},
 			Instances: []ipc.InstanceStatus{{Name: "VI_1", Interface: "eth0", Source: "10.0.0.2", VIPs: []string{"10.0.0.100/24"}}},
 		}
 	}

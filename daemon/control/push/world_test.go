@@ -47,6 +47,7 @@ type world struct {
 	ended   bool
 	// foreign is the address of a host outside the cluster. If it is valid, no other address gets a reply.
 	foreign netip.Addr
+	probed  map[netip.Addr]int // the number of probes for each address
 }
 
 // node is one member, and the Host of its service.
@@ -86,6 +87,7 @@ type node struct {
 	refuses      string // the error with which a reload fails
 	mistakes     []string
 	fault        bool // its instance is in FAULT
+	isLinkDown   bool // its eth0 has no carrier
 	events       []string
 	alarms       map[string]status.Alarm
 	failing      []string
@@ -113,7 +115,7 @@ func play(t *testing.T, nodes int, test func(t *testing.T, w *world)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, began: time.Now()}
+		w := &world{t: t, began: time.Now(), probed: map[netip.Addr]int{}}
 		for n := range nodes {
 			x := &node{
 				w: w, name: fmt.Sprintf("lb%d", n+1), addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(n + 1)}), 7946),
@@ -217,7 +219,7 @@ func (n *node) start() {
 			return fmt.Errorf("%s: %w; %s", cannot, err, meanwhile)
 		},
 		LAN: lan.NewClient(func(string, bool) (lan.Socket, error) { return &prober{n: n}, nil }, func() ipc.Snapshot {
-			return ipc.Snapshot{Links: []ipc.LinkStatus{{Name: "eth0", Addrs: []string{n.addr.Addr().String() + "/24"}}}}
+			return ipc.Snapshot{Links: []ipc.LinkStatus{{Name: "eth0", Up: true, Addrs: []string{n.addr.Addr().String() + "/24"}}}}
 		}, nil),
 		Refuses: func(context.Context, netip.AddrPort) bool {
 			n.w.mu.Lock()
@@ -347,8 +349,15 @@ type prober struct {
 	asked []netip.Addr
 }
 
-func (p *prober) ProbeFrom(_, a netip.Addr) error { p.asked = append(p.asked, a); return nil }
-func (p *prober) Close() error                    { return nil }
+func (p *prober) ProbeFrom(_, a netip.Addr) error {
+	p.n.w.mu.Lock()
+	defer p.n.w.mu.Unlock()
+	p.n.w.probed[a]++
+	p.asked = append(p.asked, a)
+	return nil
+}
+
+func (p *prober) Close() error { return nil }
 func (p *prober) Drain(f func(netif.Seen)) error {
 	p.n.w.mu.Lock()
 	h, foreign := p.n.w.holder(), p.n.w.foreign
@@ -399,7 +408,7 @@ func (n *node) state() string {
 func (n *node) snapshot() ipc.Snapshot {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	snap := ipc.Snapshot{At: time.Now(), Links: []ipc.LinkStatus{{Name: "eth0", Addrs: []string{n.addr.Addr().String() + "/24"}}}}
+	snap := ipc.Snapshot{At: time.Now(), Links: []ipc.LinkStatus{{Name: "eth0", Up: !n.isLinkDown, Addrs: []string{n.addr.Addr().String() + "/24"}}}}
 	for _, x := range n.instances {
 		i := ipc.InstanceStatus{Name: x.Name, Family: 4, VRID: x.VRID, Interface: "eth0", Source: n.addr.Addr().String(), State: n.state(), Reason: "eth7 is not there", AdvertMS: 1000, DownMS: 3600}
 		for _, v := range x.VIPs {

@@ -1,0 +1,31 @@
+package push
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/versions"
+)
+
+// losses returns what a push would take from the cluster, unless its options accept that. This node works
+// that out for all members, whatever their release. Their own findings are added, since only they know
+// their hosts.
+func (c *Pusher) losses(routers []effects.Router, checks []client.ConfigCheck, opt *versions.Options) effects.Losses {
+	if opt.AllowLoss || opt.Force || opt.Rollback {
+		return effects.Losses{}
+	}
+	l := effects.LossesOf(routers, c.set.Leased)
+	for n := range checks {
+		l.Unfenced = append(l.Unfenced, checks[n].Effects.Unfenced...)
+		l.Unchecked = append(l.Unchecked, checks[n].Effects.Unchecked...)
+	}
+	l.Unfenced = slices.Compact(slices.Sorted(slices.Values(l.Unfenced)))
+	l.Unchecked = slices.Compact(slices.Sorted(slices.Values(l.Unchecked)))
+	return l
+}
+
+func lossError(l effects.Losses) error {
+	return fmt.Errorf("%s. Nothing was applied; check that the file and its includes are complete, or add --allow-loss", l)
+}
