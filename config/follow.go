@@ -9,7 +9,7 @@ import (
 )
 
 // Kept is a part of the running configuration that a reload leaves unchanged, because an error in
-// the new file would remove a working address or server.
+// the new file would remove a working address, server, check or fencing policy.
 type Kept struct {
 	Part string `json:"part"` // the block: "vrrp_instance VI_1"
 	Why  string `json:"why"`  // the error, with its position
@@ -49,6 +49,8 @@ func (c *Config) Follow(running *Config, fresh []Problem, exists func(string) bo
 	f.followStatic()
 	f.followInstances()
 	f.followGroups()
+	f.followGroupGuards()
+	f.followTrackers()
 	f.followServers()
 	if f.lost {
 		// A missing brace or an unread file may have removed or moved any part of the
@@ -71,7 +73,10 @@ func (f *follower) idle(c *Config) bool {
 type follower struct {
 	now, was            *Config
 	exists              func(string) bool
-	errors              map[string][]*Problem // by the outermost block
+	errors              map[string][]*Problem   // by the outermost block
+	lines               map[Pos]*Problem        // by file and line
+	misplaced           map[string]*Problem     // see misplacedGuards
+	successors          map[*Instance]*Instance // the instance in now for one in was, also if it was renamed
 	over                map[string]skippedIn
 	instances, previous map[string]*Instance // by name, in now and in was
 	kept                []Kept
@@ -91,17 +96,18 @@ func newFollower(now, was *Config, fresh []Problem, exists func(string) bool) *f
 	f := &follower{
 		now: now, was: was, errors: map[string][]*Problem{}, over: map[string]skippedIn{},
 		instances: instances(now), previous: instances(was), blame: map[*Instance]*Problem{},
+		lines: map[Pos]*Problem{}, successors: map[*Instance]*Instance{},
 	}
 	made := MadeBy(slices.Concat(now.Instances, was.Instances))
 	f.exists = func(dev string) bool { return made[dev] || exists(dev) }
-	lines := map[Pos]*Problem{}
 	for n := range fresh {
 		p := &fresh[n]
 		f.errors[head(p.Path)] = append(f.errors[head(p.Path)], p)
-		lines[Pos{File: p.Pos.File, Line: p.Pos.Line}] = p
+		f.lines[Pos{File: p.Pos.File, Line: p.Pos.Line}] = p
 	}
+	f.misplaced = misplacedGuards(f.errors)
 	for _, o := range now.PassedOver {
-		reason := lines[Pos{File: o.Pos.File, Line: o.Pos.Line}]
+		reason := f.lines[Pos{File: o.Pos.File, Line: o.Pos.Line}]
 		if reason == nil {
 			continue
 		}
@@ -179,8 +185,8 @@ func (f *follower) followStatic() {
 	}
 }
 
-// followInstances keeps the instances that an error would cost an address, their interface or their
-// peers.
+// followInstances keeps the instances that an error would cost an address, their interface, their
+// peers or a guard.
 func (f *follower) followInstances() {
 	held := map[netip.Addr]*Instance{}
 	places := map[Router]*Instance{}
@@ -197,12 +203,18 @@ func (f *follower) followInstances() {
 	}
 	back := map[*Instance]*Problem{}
 	for _, was := range f.was.Instances {
-		if !f.works(was) {
-			continue
-		}
 		now := f.instances[was.Name]
-		if r, _ := was.Router(); now == nil && places[r] != nil && f.previous[places[r].Name] == nil {
-			continue // it was renamed
+		r, _ := was.Router()
+		isRenamed := now == nil && places[r] != nil && f.previous[places[r].Name] == nil
+		if isRenamed {
+			now = places[r]
+		}
+		f.successors[was] = now
+		if isRenamed || !f.works(was) {
+			if now != nil {
+				f.keepGuards(was, now)
+			}
+			continue
 		}
 		reason := f.damagedBy(was, now, held)
 		if reason == nil {
@@ -215,7 +227,7 @@ func (f *follower) followInstances() {
 		if now == nil {
 			now = &Instance{}
 			f.now.Instances = append(f.now.Instances, now)
-			f.instances[was.Name] = now
+			f.instances[was.Name], f.successors[was] = now, now
 		}
 		group := now.SyncGroup
 		*now = *was
@@ -277,7 +289,7 @@ func (f *follower) damagedBy(was, now *Instance, held map[netip.Addr]*Instance) 
 	if len(lost) > 0 {
 		reason = cmp.Or(reason, f.errorIn(path, "virtual_ipaddress", "virtual_ipaddress_excluded"), f.over[path].first, f.skipped(was.Name, lost...))
 	}
-	return cmp.Or(reason, f.isolatedBy(was, now))
+	return cmp.Or(reason, f.isolatedBy(was, now), f.unguardedBy(was, now))
 }
 
 // peerKeywords must match between the nodes of an instance. A node that loses one no longer hears

@@ -19,8 +19,8 @@ func reloadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reload", Short: "Reload this node's configuration file and report the result", Args: cobra.NoArgs,
 		Long: "The daemon rereads its files, as on SIGHUP, and this command waits until it has finished.\n" +
-			"An error in the file removes no address or server, because the affected block keeps its previous\n" +
-			"configuration. It can remove a check, so run `keepmesh check` first.\n" +
+			"An error in the file removes no address or server, and costs no instance a check or its fencing,\n" +
+			"because the affected block keeps its previous configuration.\n" +
 			"Exit codes: 0 the file was loaded, possibly without the lines that the printed problems name; 1 the\n" +
 			"daemon is unreachable; 2 the file was refused, or a block keeps its previous configuration.",
 		Example: "  keepmesh check /etc/keepalived/keepalived.conf\n  keepmesh reload     # ExecReload= of the unit",

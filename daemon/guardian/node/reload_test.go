@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 )
 
@@ -82,6 +83,40 @@ func TestReloadSettings(t *testing.T) {
 		}
 		if diff := cmp.Diff(want, v.Reload); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", text, diff)
+		}
+	}
+}
+
+func TestReloadKeepsOnlyChecksThatRun(t *testing.T) {
+	text := func(program, lines string) string {
+		return "global_defs {\n dynamic_interfaces\n}\nvrrp_script web {\n script " + program + "\n}\n" + fmt.Sprintf(instance, lines)
+	}
+	const tracked = "track_script {\n web\n}\n"
+	for name, c := range map[string]struct {
+		before, after string
+		isKept        bool
+	}{
+		"a typo in the path":          {text("/bin/true", tracked), text("/bin/ture", tracked), true},
+		"a check that never ran":      {text("/bin/ture", tracked), text("/bin/ture", tracked+"nonsense 5"), false},
+		"a removal beside old errors": {text("/bin/true", tracked+"nonsense 5"), text("/bin/true", "nonsense 5"), false},
+	} {
+		l := loaderFor(t, c.before, "")
+		running, err := l.load(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(l.opt.ConfigFile, []byte(c.after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if running, err = l.load(running); err != nil {
+				t.Fatal(err)
+			}
+			active, _ := config.Load(running.Control.Effective(), config.Machine())
+			isTracked := len(active.Instances[0].TrackScripts) > 0
+			if isTracked != c.isKept || (len(running.Mistakes) > 0) != c.isKept {
+				t.Errorf("%s: the check is tracked: %t; the reload reports %v", name, isTracked, running.Mistakes)
+			}
 		}
 	}
 }
