@@ -13,7 +13,8 @@
 //   - The messages about one reason reach a channel in order, at least once and however late, unless
 //     [Partitions] withdraws them.
 //   - A full ledger drops its oldest message. If that was undelivered, its open incidents are announced again.
-//   - An incident is not resolved while a worse problem hides its alarm.
+//   - An incident is not resolved while a worse problem hides its alarm, or while lost adverts cause
+//     another alarm in its place.
 //
 // The package does no I/O and reads no clock.
 package incident

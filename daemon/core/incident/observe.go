@@ -39,6 +39,8 @@ type Condition struct {
 	// IsExcused means that planned work or another incident explains it. It opens no incident then, and does not
 	// close one either.
 	IsExcused bool
+
+	subjectNode string // the node in the subject of all its alarms; empty if they differ or have none
 }
 
 const (
@@ -125,8 +127,12 @@ func conditionOf(s *status.Status, alarms []*status.Alarm, filter *MailFilter) *
 	if lead.Reason == reasoncode.InMaintenance && lead.Severity == status.Advice && lead.Service != "" {
 		c.Severity = status.Warning // it is overdue, and has cost the redundancy
 	}
+	c.subjectNode, _ = strings.CutPrefix(lead.Subject, lead.Instance+"@")
 	seen := map[string]bool{"": true, affected(lead): true}
 	for _, a := range alarms {
+		if a.Subject != status.SubjectOf(lead.Instance, c.subjectNode) {
+			c.subjectNode = ""
+		}
 		c.Node = cmp.Or(c.Node, a.Node)
 		addsNothing := a == lead || rankOf(a) != rankOf(lead) || a.Incident != "" && (seen[affected(a)] || lead.Instance == "")
 		if !addsNothing {
