@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/syncgroups"
@@ -15,16 +16,23 @@ import (
 type groupService struct {
 	p       *process
 	yielder syncgroups.Yielder // belongs to the loop
+	latest  atomic.Pointer[ipc.Snapshot]
 }
 
 func (s *groupService) service() host.Service {
 	return host.Service{Name: host.SyncGroupService, HandOver: host.Rebuilt, MeshStarted: s.p.inMesh(s.publish), Snapshot: s.yieldPartial}
 }
 
-// publish shares the sync groups of all nodes while this node leads the cluster.
+// publish shares the sync groups of all nodes while this node leads the cluster, and after its reloads.
 func (s *groupService) publish(m *meshSession) {
 	publisher := syncgroups.Publisher{
 		Host: hostAdapter{s.p}, View: m.Gossip().View, Throttle: m.Throttle, Log: s.p.log,
+		Own: func() uint64 {
+			if snap := s.latest.Load(); snap != nil {
+				return syncgroups.Definitions(snap)
+			}
+			return 0
+		},
 		Reports: func(ctx context.Context) []status.Node {
 			_, others := m.peers.Reports(ctx, false)
 			others = slices.DeleteFunc(others, func(n status.Node) bool { return !n.Live })
@@ -36,6 +44,7 @@ func (s *groupService) publish(m *meshSession) {
 
 // yieldPartial lowers the priority of the instances whose sync group this node has only part of.
 func (s *groupService) yieldPartial(snap *ipc.Snapshot) {
+	s.latest.Store(new(*snap))
 	m := s.p.mesh()
 	if m == nil {
 		return

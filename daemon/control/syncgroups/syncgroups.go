@@ -4,6 +4,7 @@ package syncgroups
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -88,11 +89,13 @@ func peersOf(view mesh.View) (peers []override.Node) {
 	return peers
 }
 
-// Publisher writes the groups to the store while this node leads the cluster. All fields are
-// required.
+// Publisher writes the groups to the store while this node leads the cluster, and after it has reloaded,
+// because gossip does not show the leader a change of groups. All fields are required.
 type Publisher struct {
 	Host Host
 	View func() mesh.View
+	// Own returns the Definitions of this node, or 0 while they are unknown.
+	Own func() uint64
 	// Reports returns the status of this node and of every member that replies.
 	Reports func(context.Context) []status.Node
 	// Throttle pauses between two changes, and returns false when the session ends.
@@ -108,26 +111,50 @@ func (p *Publisher) Run(ctx context.Context) {
 	}
 	changed := store.Watch()
 	poll := time.Tick(2 * time.Second) // winning an election changes nothing in the store
-	for last := uint64(0); p.Throttle(); {
+	var last, version uint64
+	own := p.Own()
+	for p.Throttle() {
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 		case <-poll:
 		}
+		definitions := p.Own()
+		own = cmp.Or(own, definitions)
 		h, _, err := versionlog.Read(store)
-		if err != nil || h.Push != nil || !store.Leads() || !store.Status().Quorum {
+		if err != nil || h.Push != nil || !store.Status().Quorum {
 			continue
 		}
-		if now := p.fingerprint(h.Kept); now != last {
-			isComplete, err := p.publish(ctx, store, h.Kept)
-			if err != nil {
-				p.Log.Debug("cannot publish the sync groups yet", "err", err)
-			} else if isComplete {
-				last = now
-			}
+		if h.Kept != version { // the leader publishes after a push
+			version, own = h.Kept, definitions
+		}
+		now := last
+		if store.Leads() {
+			now = p.fingerprint(h.Kept)
+		}
+		if now == last && definitions == own {
+			continue
+		}
+		isComplete, err := p.publish(ctx, store, h.Kept)
+		if err != nil {
+			p.Log.Debug("cannot publish the sync groups yet", "err", err)
+		} else if isComplete {
+			last, own = now, definitions
 		}
 	}
+}
+
+// Definitions returns a hash of those settings of a node that the shared groups depend on.
+func Definitions(snap *ipc.Snapshot) uint64 {
+	h := fnv.New64a()
+	for g := range xslices.Refs(snap.Groups) {
+		fmt.Fprintln(h, g.Name, g.Members)
+	}
+	for i := range xslices.Refs(snap.Instances) {
+		fmt.Fprintln(h, i.Name, i.Family, i.VRID, i.VIPs, i.Policy)
+	}
+	return h.Sum64()
 }
 
 // fingerprint changes with the configuration version and with the gossiped states of the instances that
@@ -151,6 +178,7 @@ func (p *Publisher) fingerprint(version uint64) uint64 {
 func (p *Publisher) publish(ctx context.Context, store host.Store, version uint64) (isComplete bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
 	defer cancel()
+	before, exists := store.Get(storeKey) // first, so that outdated reports cannot undo another node's write
 	reports := p.Reports(ctx)
 	groups := diagnose.ShareGroups(reports, version)
 	isComplete = len(groups) == 0 || !slices.ContainsFunc(p.View().Nodes, func(n mesh.Node) bool {
@@ -161,9 +189,9 @@ func (p *Publisher) publish(ctx context.Context, store host.Store, version uint6
 	if err != nil {
 		return false, err
 	}
-	before, exists := store.Get(storeKey)
 	if bytes.Equal(before.Data, text) || !exists && string(text) == "null" {
-		return isComplete, nil
+		after, _ := store.Get(storeKey)
+		return isComplete && after.Revision == before.Revision, nil
 	}
 	_, err = store.CompareAndSwap(ctx, storeKey, before.Revision, text)
 	return isComplete, err

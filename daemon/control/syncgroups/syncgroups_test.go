@@ -3,6 +3,7 @@ package syncgroups
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,7 +42,7 @@ func TestANodeWithPartOfAGroupLeavesItToOthers(t *testing.T) {
 		whole := status.Node{Name: "lb1", Live: true, Instances: []ipc.InstanceStatus{inside, outside}, Groups: []ipc.GroupStatus{{Name: "G", Members: []string{"in", "out"}}}}
 		queries := 0
 		p := Publisher{
-			Host: h, Log: log, View: func() mesh.View { return mesh.View{} }, Throttle: func() bool { return true },
+			Host: h, Log: log, Own: func() uint64 { return 1 }, View: func() mesh.View { return mesh.View{} }, Throttle: func() bool { return true },
 			Reports: func(context.Context) []status.Node { queries++; return []status.Node{whole} },
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -83,7 +84,7 @@ func TestMissingReportOfALiveMemberIsRequestedAgain(t *testing.T) {
 		}
 		queries := 0
 		p := Publisher{
-			Host: h, Log: log, View: func() mesh.View { return view }, Throttle: func() bool { return true },
+			Host: h, Log: log, Own: func() uint64 { return 1 }, View: func() mesh.View { return view }, Throttle: func() bool { return true },
 			Reports: func(context.Context) []status.Node {
 				queries++
 				return reports[:min(queries, len(reports))]
@@ -115,4 +116,31 @@ func TestMoveOfAnUngroupedPoolInstanceQueriesNobody(t *testing.T) {
 			t.Errorf("a takeover in pool %+v changes the fingerprint: %v, want %v", c.pool, changed, c.wantQueries)
 		}
 	}
+}
+
+// follower is a store on a node that does not lead.
+type follower struct{ host.Store }
+
+func (follower) Leads() bool { return false }
+
+func TestReloadRepublishesTheGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, h := slog.New(slog.DiscardHandler), storeHost{follower{hosttest.NewStore()}}
+		var own atomic.Pointer[ipc.Snapshot]
+		own.Store(&ipc.Snapshot{})
+		p := Publisher{
+			Host: h, Log: log, View: func() mesh.View { return mesh.View{} }, Throttle: func() bool { return true },
+			Own:     func() uint64 { return Definitions(own.Load()) },
+			Reports: func(context.Context) []status.Node { return []status.Node{{Name: "lb2", Groups: own.Load().Groups}} },
+		}
+		go p.Run(t.Context())
+		synctest.Wait()
+		for _, groups := range [][]ipc.GroupStatus{{{Name: "G", Members: []string{"in", "out"}}}, {{Name: "G", Members: []string{"in"}}}, nil} {
+			own.Store(&ipc.Snapshot{Groups: groups})
+			time.Sleep(time.Minute)
+			if got := Read(h, log); len(got) != len(groups) || (len(got) > 0 && len(got[0].Instances) != len(groups[0].Members)) {
+				t.Errorf("after a reload with %+v, the store has %+v", groups, got)
+			}
+		}
+	})
 }
