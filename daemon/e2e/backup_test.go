@@ -32,6 +32,10 @@ func TestManualBackupAndRestore(t *testing.T) {
 	const included, secret = "/run/auth.conf", "s3cret"
 	old.write(old.node(1).Host, included, 0o600, "authentication {\n    auth_type PASS\n    auth_pass "+secret+"\n}\n")
 	old.pushed(old.node(1), pushText("include "+included, second+"/24"), "--now")
+	old.mustCLI(old.node(1), "cluster", "put", "owner", "network team")
+	for _, m := range old.nodes {
+		old.run(m.Host, "timeout", "10", "sh", "-c", "until grep -qs owner /var/lib/keepmesh/config/values.json; do sleep 0.1; done")
+	}
 	token, archives := "", map[string]string{}
 	for _, s := range stepsOf(t, "backup.md", "Back up") {
 		old.do(s, &token)
@@ -72,6 +76,9 @@ func TestManualBackupAndRestore(t *testing.T) {
 			})
 			if _, text := f.cli(m, "config", "show", "--secrets"); !strings.Contains(text, secret) {
 				t.Errorf("%s runs\n%s", m.Name(), text)
+			}
+			if _, text := f.cli(m, "cluster", "get", "owner"); !strings.Contains(text, "network team") {
+				t.Errorf("%s has lost the value: %s", m.Name(), text)
 			}
 		}
 	}

@@ -32,6 +32,10 @@ func (d Disk) Beside(runDir string) Disk {
 	return d
 }
 
+// ValuesFile returns the path of the copy of the values of `keepmesh cluster put`. It is in this directory
+// because backups include that.
+func (d Disk) ValuesFile() string { return filepath.Join(d.dir, "values.json") }
+
 func (d Disk) journal() string { return filepath.Join(d.dir, "journal.json") }
 
 // previous returns the path of the journal before the last change. The next change overwrites that

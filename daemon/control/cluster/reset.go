@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -89,11 +90,14 @@ func (mgr *Manager) dropForeignVersion(ctx context.Context) error {
 	return nil
 }
 
-// discardIdentity deletes a node's identity, its Raft state and the record of its removal.
+// discardIdentity deletes a node's identity, its Raft state with the copy of its values, and the record of its removal.
 func discardIdentity(dataDir string) error {
 	err := link.Forget(dataDir)
 	if err == nil {
 		err = os.RemoveAll(filepath.Join(dataDir, "raft"))
+	}
+	if err == nil {
+		err = os.RemoveAll(inforce.In(dataDir).ValuesFile())
 	}
 	if err == nil {
 		err = os.Remove(filepath.Join(dataDir, removedFile))

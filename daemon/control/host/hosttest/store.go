@@ -78,6 +78,13 @@ func (s *Store) CompareAndDelete(_ context.Context, key string, expect uint64) e
 	return err
 }
 
+// Revision returns the revision of the latest value.
+func (s *Store) Revision() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.revision
+}
+
 // State implements host.Store. It is always empty.
 func (s *Store) State() consensus.State { return consensus.State{} }
 
