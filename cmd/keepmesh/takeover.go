@@ -21,9 +21,12 @@ func takeoverCommand() *cobra.Command {
 			"keepalived. A stopped, disabled or masked unit stays so.\n" +
 			"\n" +
 			"Nothing is changed if the configuration has errors, or if a part of it or of the unit would not\n" +
-			"work as before. Both directions refuse while keepalived's file differs from a pushed configuration\n" +
+			"work as before. The switch is refused while keepalived's file differs from a pushed configuration\n" +
 			"on this host. A switch is undone if the new daemon does not start, if a check that passed before\n" +
-			"fails, or if an instance is newly in FAULT. Running the command again repairs a partial switch.",
+			"fails, or if an instance is newly in FAULT. Running the command again repairs a partial switch.\n" +
+			"\n" +
+			"--back writes the active configuration to keepalived's file if necessary, and keeps a copy of the\n" +
+			"previous file beside it.",
 		Example: "  keepmesh takeover\n  keepmesh takeover --back     # to keepalived",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if os.Geteuid() != 0 {

@@ -102,6 +102,19 @@ func TestRetireKeepsEarlierFiles(t *testing.T) {
 	}
 }
 
+func TestWriteOwnFileFollowsALink(t *testing.T) {
+	g := member(t, "", "")
+	managed := filepath.Join(t.TempDir(), "managed.conf")
+	must(t, os.WriteFile(managed, []byte("previous"), 0o600))
+	must(t, os.Symlink(managed, g.OwnFile))
+	must(t, find(t, g).WriteOwnFile(io.Discard, "exported"))
+	for file, want := range map[string]string{managed: "exported", g.OwnFile: "exported", g.OwnFile + ".former": "previous"} {
+		if got, err := os.ReadFile(file); err != nil || string(got) != want {
+			t.Errorf("%s has %q, %v", file, got, err)
+		}
+	}
+}
+
 func TestExport(t *testing.T) {
 	plain := "# a comment\n" + instance("51", "10.0.0.100", "")
 	fenced := instance("51", "10.0.0.100", " fencing_policy quorum\n advert_transport udp\n")

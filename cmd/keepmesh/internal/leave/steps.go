@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/export"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/termtext"
 	"github.com/keepmesh/keepmesh/internal/aside"
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
@@ -72,31 +72,13 @@ func (h *Host) SetMeshFileAside(w io.Writer) error {
 	return moveAside(w, h.MeshFile)
 }
 
-// WriteOwnFile replaces keepalived.conf, and keeps the previous one.
+// WriteOwnFile replaces keepalived.conf or the target of that link, and keeps the previous one.
 func (h *Host) WriteOwnFile(w io.Writer, text string) error {
 	if previous, err := os.ReadFile(h.OwnFile); err == nil && string(previous) == text {
 		return nil
 	}
-	if err := safepath.MkdirAll(filepath.Dir(h.OwnFile), 0o755); err != nil {
-		return err
-	}
-	// The new file is complete before the previous one moves, because the disk may be full.
-	next := h.OwnFile + ".new"
-	err := atomicfile.WriteWithMode(next, []byte(text), 0o640) // it may have passwords
-	if err == nil {
-		err = os.Lchown(next, -1, h.DaemonGroup)
-	}
-	if err == nil {
-		err = moveAside(w, h.OwnFile)
-	}
-	if err == nil {
-		err = os.Rename(next, h.OwnFile)
-	}
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(w, "%s is written\n", termtext.Line(h.OwnFile))
-	return atomicfile.SyncDir(filepath.Dir(h.OwnFile))
+	_, err := export.File{Path: h.OwnFile, Copy: aside.Next(h.OwnFile), Group: &h.DaemonGroup}.Write(w, []byte(text))
+	return err
 }
 
 func moveAside(w io.Writer, path string) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -30,7 +29,7 @@ func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
 		}
 		var out strings.Builder
 		err := checkExported(&out, pushed, file)
-		if refused != (err != nil) || refused && !strings.Contains(err.Error(), "config show --effective --secrets > "+file) {
+		if refused != (err != nil) {
 			t.Errorf("got %v and %q for:\n%s", err, &out, text)
 		}
 		if text == old && !strings.Contains(out.String(), "192.0.2.2") {
@@ -39,58 +38,54 @@ func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
 	}
 }
 
-// The command can read the file that it writes. Others may manage that file, through a link or its owner.
-func TestAdvisedExportRewritesTheFileInPlace(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "keepalived.conf")
-	if err := errors.Join(os.Symlink("managed by git.conf", file), os.WriteFile(file, []byte("own\n"), 0o640)); err != nil {
-		t.Fatal(err)
-	}
-	before, _ := os.Stat(file)
-	runExport(t, "cat "+file+"; echo more", file)
-	after, _ := os.Stat(file)
-	got, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "managed by git.conf"))
-	if !os.SameFile(before, after) || after.Mode() != before.Mode() || string(got) != "own\nmore\n" {
-		t.Errorf("got %q in %+v, want both lines in %+v", got, after, before)
-	}
-}
-
-// The export has passwords.
-func TestAdvisedExportCreatesOnePrivateFile(t *testing.T) {
-	dir := t.TempDir()
-	runExport(t, "echo secret", filepath.Join(dir, "keepalived.conf"))
-	files, _ := filepath.Glob(filepath.Join(dir, "*"))
-	if st, err := os.Stat(filepath.Join(dir, "keepalived.conf")); err != nil || st.Mode() != 0o600 || len(files) != 1 {
-		t.Errorf("got %v (%v, %v), want one file with mode 0600", files, st, err)
-	}
-}
-
-// runExport runs the advised command, with the shell code show in the place of keepmesh.
-func runExport(t *testing.T, show, file string) {
+// newPushedHost returns a host that has switched, and runs a pushed version.
+func newPushedHost(t *testing.T, text string) *host {
 	t.Helper()
-	script := "umask 022; keepmesh() { " + show + "; }; " + exportCommand(pushedVersion{}, file)
-	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v: %s", script, err, out)
+	h := newHost(t, "")
+	h.expect(t, h.forward(), "", "keepmesh", 1)
+	h.pushed = func() (pushedVersion, error) {
+		return pushedVersion{number: 3, text: config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}}, nil
 	}
+	return h
 }
 
-// Without a daemon, config show prints the host's own file, so the export would change nothing.
-func TestExportOfAStoredVersionAsksForTheDaemon(t *testing.T) {
-	for _, v := range []pushedVersion{{}, {isFromDisk: true}, {number: 3}, {number: 3, isFromDisk: true}} {
-		v.text = config.File(repository + "/deploy/examples/three-nodes.conf")
-		err := checkExported(io.Discard, v, filepath.Join(t.TempDir(), "missing.conf"))
-		if want := v.isFromDisk && v.number > 0; err == nil || strings.Contains(err.Error(), "while keepmesh is running") != want {
-			t.Errorf("%+v: got %v", v, err)
+const plainVersion = "# web\nvrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
+
+func TestWaysBackExportThroughALink(t *testing.T) {
+	const managed = "/srv/keepalived.conf"
+	for _, isRemoval := range []bool{false, true} {
+		h := newPushedHost(t, plainVersion)
+		previous := h.read(config.DefaultFile)
+		h.put(managed, previous)
+		h.put(config.DefaultFile, hostFile{link: h.root + managed})
+		run := h.back
+		if isRemoval {
+			run = func() error { return errors.Join(h.uninstall(), h.removePolicy()) }
+		}
+		h.expect(t, run(), "", "keepalived", 2)
+		copies, _ := filepath.Glob(h.root + config.DefaultFile + ".*")
+		if len(copies) != 1 || h.read(strings.TrimPrefix(copies[0], h.root)) != previous {
+			t.Errorf("got the copies %v, want one of the previous file", copies)
+		}
+		if got := h.read(managed).text; got != plainVersion || h.read(config.DefaultFile).link == "" {
+			t.Errorf("the link is gone, or its target has %q", got)
 		}
 	}
 }
 
-func TestTakeoverBackExportsAPlainFileWithItsComments(t *testing.T) {
-	const text = "# web\nvrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
-	pushed := pushedVersion{number: 3, text: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, nodeID: "lb1"}
-	err := checkExported(io.Discard, pushed, filepath.Join(t.TempDir(), "missing.conf"))
-	if err == nil || !strings.Contains(err.Error(), "config show --secrets > ") {
-		t.Errorf("got %v", err)
-	}
+func TestFailedTakeoverBackUndoesItsExport(t *testing.T) {
+	h := newPushedHost(t, plainVersion)
+	before := h.files()
+	h.verdict = "Unknown keyword 'bogus'"
+	h.expect(t, h.back(), "would not run the whole file", "keepmesh", 1)
+	h.expectFiles(t, before)
+}
+
+func TestTakeoverBackExportsNothingThatNeedsKeepmesh(t *testing.T) {
+	h := newPushedHost(t, strings.Replace(plainVersion, " interface", " advert_transport udp\n interface", 1))
+	before := h.files()
+	h.expect(t, h.back(), "advert_transport udp", "keepmesh", 1)
+	h.expectFiles(t, before)
 }
 
 // A host that went back to keepalived still has the pushed version, which keepmesh would run.

@@ -27,8 +27,7 @@ type pushedVersion struct {
 	text   config.Source
 	nodeID string // selects the @id lines
 	// chosen has the interfaces that the daemon has chosen for subnets; nil if it does not run.
-	chosen     map[string]string
-	isFromDisk bool // the daemon has not replied
+	chosen map[string]string
 
 	keepalivedID string         // selects them in keepalived's file; empty for the host name
 	keepalived   config.Release // the version that would read that file
@@ -61,7 +60,7 @@ func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error)
 		return pushedVersion{}, fmt.Errorf("cannot read the active configuration (%w); --anyway switches without comparing it", err)
 	}
 	nodeID := config.ReadingID(t.Source, m.NodeName, disk.ReadAs(), disk.Others()...)
-	return pushedVersion{number: t.Mark.Version, text: t.Source, nodeID: nodeID, isFromDisk: true}, nil
+	return pushedVersion{number: t.Mark.Version, text: t.Source, nodeID: nodeID}, nil
 }
 
 // model returns the version as this host runs it, or nil if it cannot be read.
@@ -78,11 +77,13 @@ func (v pushedVersion) worksAsWritten() bool {
 	}
 	ours, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
 	theirs, problems := config.Load(v.text, config.Options{NodeID: v.keepalivedID, Keepalived: v.keepalived})
-	if ours == nil || theirs == nil || slices.ContainsFunc(problems, changesArguments) {
+	isMisread := func(p config.Problem) bool { return changesArguments(p) || p.Kind == config.KindExtension }
+	if ours == nil || theirs == nil || slices.ContainsFunc(problems, isMisread) || checkBuiltIns(theirs) != nil || theirs.HasSubnets() {
 		return false
 	}
 	_, limits := ours.ForKeepalived()
-	return len(limits) == 0 && len(ours.Bundle.Files) == 1 && len(config.Diff(ours, theirs)) == 0
+	isOneFile := len(ours.Bundle.Files) == 1 && !strings.Contains(ours.Bundle.Files[0].Text, "include") // a wildcard may match here
+	return len(limits) == 0 && isOneFile && len(config.Diff(ours, theirs)) == 0
 }
 
 // changesArguments reports whether the problem is a script to which keepalived would give other arguments.
@@ -103,16 +104,12 @@ const maxListedChanges = 10
 
 // checkExported fails if keepalived would not run the pushed version from file, and lists the differences.
 func checkExported(w io.Writer, v pushedVersion, file string) error {
-	export := "`" + exportCommand(v, file) + "`"
-	if v.number > 0 && v.isFromDisk {
-		export += " while keepmesh is running" // or config show prints the file
-	}
 	if st, err := os.Stat(file); err != nil || st.Size() == 0 {
-		return fmt.Errorf("keepalived has no configuration here; write it with %s, then run this again", export)
+		return fmt.Errorf("keepalived has no configuration here; write %s, then run this again", file)
 	}
 	own, problems := config.Load(config.File(file), config.Options{NodeID: v.keepalivedID, Keepalived: v.keepalived})
 	if own == nil {
-		return fmt.Errorf("%s; write the file with %s", problems[0], export)
+		return fmt.Errorf("%s; correct that, then run this again", problems[0])
 	}
 	err := checkBuiltIns(own)
 	if own.HasSubnets() {
@@ -122,7 +119,7 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 		err = fmt.Errorf("keepalived %s would give the script at %s other arguments", v.keepalived, problems[at].Pos)
 	}
 	if err != nil {
-		return fmt.Errorf("nothing was done because %w. Export the configuration with %s and run this again, or add --anyway", err, export)
+		return fmt.Errorf("nothing was done because %w. Correct that and run this again, or add --anyway", err)
 	}
 	if v.number == 0 {
 		return nil
@@ -134,18 +131,7 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 	if !writeSwitch(w, file, withScriptsOf(own, pushed), own) {
 		return nil
 	}
-	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with %s and run this again, or add --anyway", file, v.number, export)
-}
-
-// exportCommand returns the shell command that writes keepalived's file. It must not truncate the file first,
-// because config show reads it if nothing was pushed or no daemon runs.
-func exportCommand(v pushedVersion, file string) string {
-	show := "keepmesh config show --effective --secrets"
-	if v.worksAsWritten() {
-		show = "keepmesh config show --secrets" // keeps the comments
-	}
-	// Unlike mv, cat keeps the file's owner and mode, a link to it, and a bind mount.
-	return fmt.Sprintf("(umask 077; %s > %s.new && cat %[2]s.new > %[2]s) && rm %[2]s.new", show, file)
+	return fmt.Errorf("nothing was done because %s would differ from the pushed version %d, even as an export. To accept the changes, add --anyway", file, v.number)
 }
 
 // checkBuiltIns fails if keepalived would lose a built-in check, or could not run its script.
