@@ -24,8 +24,8 @@ type rule struct {
 var rules = map[string]rule{
 	"cmd/keepmesh":                          {[]string{"cmd/keepmesh/internal", "daemon", "config"}, "the command line is thin: engines are reached through daemon"},
 	"cmd/keepmesh/internal/demo":            {[]string{"daemon/client", "daemon/clock", "daemon/status", "daemon/termtext", "lab"}, "the demo runs the binary as a user would"},
-	"cmd/keepmesh/internal/leave":           {[]string{"daemon", "config", "internal"}, "setting a host's files aside knows no command line"},
-	"cmd/keepmesh/internal/takeover":        {[]string{"daemon", "config"}, "the switch between the two daemons knows no command line"},
+	"cmd/keepmesh/internal/leave":           {[]string{"cmd/keepmesh/internal/export", "daemon", "config", "internal"}, "setting a host's files aside knows no command line"},
+	"cmd/keepmesh/internal/takeover":        {[]string{"cmd/keepmesh/internal/export", "daemon", "config"}, "the switch between the two daemons knows no command line"},
 	"config":                                {[]string{"netif/nlattr", "internal"}, "the file's structures must not leak into the engines, nor theirs into it"},
 	"vrrp":                                  {[]string{"stdlib"}, "the protocol is pure: it runs in the simulator, in tests and in the daemon alike"},
 	"reasoncode":                            {[]string{"stdlib"}, "reason codes are a layer below everything that produces or reads them"},
