@@ -56,13 +56,13 @@ func (s *alertingService) prepare(o *host.Offer) (apply func(), err error) {
 		case err == nil:
 			cfg.Senders[incident.Program] = alerting.ProgramSender(s.p.exec, *cmd)
 		case cfg.IsWitness: // it need not have the programs of the other nodes
-			cfg.ProgramFix = fmt.Sprintf("It cannot run the program (%v); fix that and reload", err)
+			cfg.ProgramSkipped = fmt.Sprintf("cannot run notify_alarm (%v)", err)
 		default:
 			o.Defect("notify_alarm is disabled", "err", err)
 		}
 	}
 	if set.AlarmNeeds != "" {
-		cfg.ProgramFix = fmt.Sprintf("To allow the program, set `pushed_commands %s` in its mesh.conf and reload", set.AlarmNeeds)
+		cfg.ProgramSkipped = fmt.Sprintf("needs `pushed_commands %s` in its mesh.conf to run notify_alarm", set.AlarmNeeds)
 	}
 	return func() { s.Apply(cfg) }, nil
 }

@@ -202,8 +202,8 @@ func (s *Service) report(n *status.Node) {
 			n.Alarms = append(n.Alarms, status.NewAlarm(c.kind, text).WithTry(status.Try(status.AboutDelivery)))
 		}
 	}
-	if s.cfg.ProgramFix != "" && s.cfg.Senders[incident.Mail] == nil {
-		text := "this witness skips notify_alarm and sends no mail, so it cannot report the loss of all routers. " + s.cfg.ProgramFix
+	if s.cfg.ProgramSkipped != "" && s.cfg.Senders[incident.Mail] == nil {
+		text := "this witness " + s.cfg.ProgramSkipped + ". It sends no mail either, so it cannot report the loss of all routers"
 		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfAlarmProgram, text).As(status.Advice))
 	}
 }

@@ -164,7 +164,7 @@ func TestDroppedMessageIsShownButNotAwaited(t *testing.T) {
 func TestWitnessThatSkipsTheProgramLeavesItsMessagesToARouter(t *testing.T) {
 	simulate(t, []string{"lb1", "a-witness"}, func(c *cluster) {
 		witness := c.nodes["a-witness"]
-		cfg := Config{Dirs: []string{c.dirs[witness.name]}, IsWitness: true, ProgramFix: "the fix"}
+		cfg := Config{Dirs: []string{c.dirs[witness.name]}, IsWitness: true, ProgramSkipped: "the reason"}
 		witness.Apply(cfg)
 		c.raise(status.OfGate)
 		c.expect("firing gate")
@@ -176,7 +176,7 @@ func TestWitnessThatSkipsTheProgramLeavesItsMessagesToARouter(t *testing.T) {
 
 		var report status.Node
 		witness.report(&report)
-		if a := report.Alarms; len(a) != 1 || a[0].Severity != status.Advice || !strings.HasSuffix(a[0].Text, "the fix") {
+		if a := report.Alarms; len(a) != 1 || a[0].Severity != status.Advice || !strings.Contains(a[0].Text, "the reason") {
 			t.Errorf("without mail, the witness reports %v", a)
 		}
 		cfg.Senders = map[incident.Channels]Sender{incident.Mail: witness.program}

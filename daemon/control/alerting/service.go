@@ -62,8 +62,8 @@ type Config struct {
 	IsWitness bool
 	Senders   map[incident.Channels]Sender // by channel
 	Filter    incident.MailFilter
-	// ProgramFix is set on a witness that skips notify_alarm. It is a sentence that says how to change that.
-	ProgramFix string
+	// ProgramSkipped says why a witness skips notify_alarm, as a clause without a subject; empty on other nodes.
+	ProgramSkipped string
 	// Dirs are where the ledger is stored, in order of preference.
 	Dirs []string
 }
@@ -234,7 +234,7 @@ func (s *Service) poll(members []incident.Member) *incident.Observation {
 	for _, m := range members {
 		in.Channels |= m.Channels
 	}
-	if s.config().ProgramFix != "" {
+	if s.config().ProgramSkipped != "" {
 		in.Channels |= incident.Program // the message waits for a router
 	}
 	var added, lost []incident.Message
