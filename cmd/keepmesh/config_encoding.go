@@ -10,7 +10,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
-	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
 // pack packs the configuration for a plan or a push, unless bytes of it would be lost.
@@ -35,7 +34,7 @@ func (w *pushInput) refuseAlteredBytes(s *status.Status) error {
 	file := inforce.NotUTF8(w.text)
 	for _, m := range s.Members {
 		switch {
-		case m.Capability >= int(capability.SafeDefaults):
+		case versions.KeepsBytes(m.Capability):
 		case m.Name == s.Node && file != "":
 			return versions.EncodingError(file, []string{m.Name})
 		case slices.Contains(altered, m.Name):

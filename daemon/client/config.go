@@ -213,6 +213,9 @@ type ConfigFile struct {
 	Edited bool `json:"edited,omitempty"`
 	// Loaded is the packed text that the node runs, if Edited is set. Releases before capability 12 do not report it.
 	Loaded []byte `json:"loaded,omitempty"`
+	// Altered is the packed configuration that the node runs, if a reload has kept parts that an error in
+	// the file would remove. Releases before capability 16 do not report it.
+	Altered []byte `json:"altered,omitempty"`
 	// Away means that the node is unreachable. Packed is then its file as of AsOf, or empty if that
 	// is unknown.
 	Away bool      `json:"away,omitempty"`

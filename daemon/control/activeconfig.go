@@ -33,6 +33,9 @@ func newActiveConfig(cfg *settings.Control) *activeConfig {
 	}
 	if cfg.InForce.Version == 0 && cfg.Mesh != nil {
 		c.Loaded = new(cfg.Bundle)
+		if len(cfg.Altered.Files) > 0 {
+			c.Altered = new(cfg.Altered)
+		}
 	}
 	return c
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
 const (
@@ -52,6 +53,9 @@ func Unpack(packed []byte) (*config.Bundle, error) {
 
 // Pieces returns into how many pieces a packed configuration is split for the log.
 func Pieces(packed []byte) int { return (len(packed) + PieceSize - 1) / PieceSize }
+
+// KeepsBytes reports whether a member with this capability keeps a file that is not UTF-8.
+func KeepsBytes(reported int) bool { return reported >= int(capability.SafeDefaults) }
 
 // EncodingError refuses a file that is not UTF-8, because members from before capability 16 would alter it.
 func EncodingError(file string, members []string) error {

@@ -207,9 +207,11 @@ func (c *Pusher) ownOf(ctx context.Context, n *mesh.Node) *config.Bundle {
 	return loadedText(&f)
 }
 
-// loadedText returns a file without the edits that its node has not loaded, or nil if it is damaged.
+// loadedText returns a file as its node runs it, without the edits that it has not loaded. It is nil if the
+// file is damaged.
 func loadedText(f *client.ConfigFile) *config.Bundle {
-	b, _ := versions.Unpack(phrase.Either(f.Loaded != nil, f.Loaded, f.Packed))
+	loaded := phrase.Either(f.Loaded != nil, f.Loaded, f.Packed)
+	b, _ := versions.Unpack(phrase.Either(f.Altered != nil, f.Altered, loaded))
 	return b
 }
 

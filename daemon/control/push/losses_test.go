@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -75,6 +76,19 @@ func TestFirstPushWithALossIsRefused(t *testing.T) {
 	play(t, 2, func(t *testing.T, w *world) {
 		_, err := w.nodes[0].pushes(strings.Replace(withMore(), vip, "10.0.0.101/24", 1), versions.Options{})
 		if err == nil || !strings.Contains(err.Error(), vip+" (VI_1) would go away") {
+			t.Errorf("got the error %v", err)
+		}
+	})
+}
+
+// After a reload with an error, a node runs more than its file has.
+func TestLossIncludesWhatAReloadHasKept(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		w.mu.Lock()
+		w.nodes[1].text.Altered = &config.Bundle{Name: "k", Files: []config.BundleFile{{Path: "k", Text: withMore("10.0.0.101/24")}}}
+		w.mu.Unlock()
+		_, err := w.nodes[0].pushes(withMore(), versions.Options{})
+		if err == nil || !strings.Contains(err.Error(), "10.0.0.101/24 (VI_1) would go away") {
 			t.Errorf("got the error %v", err)
 		}
 	})

@@ -44,6 +44,9 @@ func (c *Pusher) own() (client.ConfigFile, error) {
 	if out.Edited && t.Loaded != nil {
 		out.Loaded, _ = versions.Pack(t.Loaded) // without it, the edited file stands in
 	}
+	if t.Altered != nil {
+		out.Altered, _ = versions.Pack(t.Altered) // without it, the file stands in
+	}
 	out.Packed, err = versions.Pack(&cfg.Bundle)
 	return out, err
 }
