@@ -234,9 +234,6 @@ func (s *Service) poll(members []incident.Member) *incident.Observation {
 	for _, m := range members {
 		in.Channels |= m.Channels
 	}
-	if s.config().ProgramSkipped != "" {
-		in.Channels |= incident.Program // the message waits for a router
-	}
 	var added, lost []incident.Message
 	poll := incident.Poll{Nodes: len(now.Members), Instances: len(now.Instances)}
 	hasChanged := s.update(func(l *incident.Ledger) {
