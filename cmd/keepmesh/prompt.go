@@ -47,6 +47,7 @@ type harm string
 const (
 	harmless       harm = ""
 	losesAddresses harm = "addresses would be lost"
+	losesServers   harm = "virtual servers would be lost"
 	losesGuards    harm = "addresses would lose their fencing or their last check"
 )
 

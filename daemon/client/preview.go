@@ -35,6 +35,8 @@ type ConfigPreview struct {
 	Away    []string      `json:"away,omitempty"`   // unreachable nodes, which switch when they return
 	// Lost lists the addresses, each with its instance, that no reachable node would hold afterwards.
 	Lost []string `json:"lost,omitempty"`
+	// LostServers lists the virtual servers that a node would drop, unless that node is only a backup.
+	LostServers []string `json:"lost_servers,omitempty"`
 }
 
 // ErrNoPreview means that the daemon runs a release before capability 5, which lacks PreviewConfig

@@ -54,6 +54,29 @@ func (p *switchPlan) lost(reports []client.ConfigReport) (out []string) {
 	return out
 }
 
+// lostServers returns the virtual servers that the switch removes from a node that may be serving them.
+func (p *switchPlan) lostServers(reports []client.ConfigReport) []string {
+	isBackup := map[string]bool{}
+	for _, r := range reports {
+		instances := contenders(&r, nil)
+		isBackup[r.Node] = len(instances) > 0 && !slices.ContainsFunc(instances, func(x contender) bool { return x.holds })
+	}
+	lost := map[string]bool{}
+	for _, m := range p.members {
+		next := p.next[m.Name]
+		if next == nil || m.Runs == nil || isBackup[m.Name] {
+			continue
+		}
+		kept := slices.Sorted(next.Services())
+		for service := range m.Runs.Services() {
+			if _, isKept := slices.BinarySearch(kept, service); !isKept {
+				lost[service] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(lost))
+}
+
 // contenders returns a node's running instances. Their addresses come from the report, because a
 // node's own file may have been edited since it was loaded. No report lists the excluded ones.
 func contenders(r *client.ConfigReport, runs *config.Config) (out []contender) {

@@ -52,3 +52,25 @@ func TestAddressesThatASwitchLoses(t *testing.T) {
 		}
 	}
 }
+
+func TestVirtualServersThatASwitchLoses(t *testing.T) {
+	load := func(text string) *config.Config {
+		c, _ := config.Load(config.Bundle{Name: "k", Files: []config.BundleFile{{Path: "k", Text: text}}}, config.Options{})
+		return c
+	}
+	const server = "virtual_server 10.0.0.1 80 {\nprotocol TCP\nreal_server 10.0.0.5 80 {\n}\n}\n"
+	for name, c := range map[string]struct {
+		instances  []client.ConfigInstance
+		next, want string
+	}{
+		"the holder keeps it":              {[]client.ConfigInstance{{State: "MASTER"}}, server, ""},
+		"the holder drops it":              {[]client.ConfigInstance{{State: "MASTER"}}, "", "TCP 10.0.0.1:80"},
+		"a backup drops it":                {[]client.ConfigInstance{{State: "BACKUP"}}, "", ""},
+		"a director without VRRP drops it": {nil, "", "TCP 10.0.0.1:80"},
+	} {
+		plan := switchPlan{members: []effects.Member{{Name: "lb1", Runs: load(server)}}, next: map[string]*config.Config{"lb1": load(c.next)}}
+		if got := strings.Join(plan.lostServers([]client.ConfigReport{{Node: "lb1", Instances: c.instances}}), ", "); got != c.want {
+			t.Errorf("%s: %q is lost, want %q", name, got, c.want)
+		}
+	}
+}

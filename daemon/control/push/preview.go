@@ -64,7 +64,9 @@ func (c *Pusher) preview(ctx context.Context, q *client.ConfigSwitch) (client.Co
 			out.Away = append(out.Away, m.Name)
 		}
 	}
-	out.Lost = plan.lost(c.reports(ctx, pollTime, reachable, configOrder{}))
+	reports := c.reports(ctx, pollTime, reachable, configOrder{})
+	out.Lost = plan.lost(reports)
+	out.LostServers = plan.lostServers(reports)
 	return out, nil
 }
 
