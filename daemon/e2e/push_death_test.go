@@ -109,7 +109,7 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 	}
 	p := f.prober()
 	f.write(f.node(2).Host, pushFile, 0o600, text)
-	command, err := f.node(2).Start(lab.Cmd{Argv: []string{binary, "config", "push", "--yes", "--watch", "3s", "--confirm", "1m", "--run-dir", lab.RunDir, pushFile}})
+	command, err := f.node(2).Start(lab.Cmd{Argv: []string{binary, "config", "push", "--yes", "--allow-loss", "--watch", "3s", "--confirm", "1m", "--run-dir", lab.RunDir, pushFile}})
 	if err != nil {
 		f.t.Fatal(err)
 	}
