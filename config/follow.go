@@ -33,17 +33,20 @@ type Followed struct {
 //
 // fresh are the errors that the running configuration did not have. Older errors are known to be
 // harmless, and anything that is missing without an error was removed deliberately. exists reports
-// whether an interface exists.
+// whether an interface exists. fresh may also have Lossy warnings, which explain only the loss of a
+// tracker or a fencing policy.
 func (c *Config) Follow(running *Config, fresh []Problem, exists func(string) bool) Followed {
+	ignored := slices.DeleteFunc(slices.Clone(fresh), func(p Problem) bool { return !p.Lossy || p.Keyword == "virtual_server_group" })
 	fresh = slices.DeleteFunc(slices.Clone(fresh), func(p Problem) bool {
 		// Removing the last real server of a virtual server is deliberate.
 		return p.Severity != Error || p.Follows || p.Kind == KindNoRealServer
 	})
-	if len(fresh) == 0 {
+	if len(fresh)+len(ignored) == 0 {
 		return Followed{}
 	}
 	f := newFollower(c, running, fresh, exists)
-	if f.idle(c) && !f.idle(running) {
+	f.ignored = ignored
+	if len(fresh) > 0 && f.idle(c) && !f.idle(running) {
 		return Followed{Refused: &fresh[0]} // nothing in it is usable
 	}
 	f.followStatic()
@@ -75,6 +78,7 @@ type follower struct {
 	exists              func(string) bool
 	errors              map[string][]*Problem   // by the outermost block
 	lines               map[Pos]*Problem        // by file and line
+	ignored             []Problem               // the new warnings about ignored lines and files
 	misplaced           map[string]*Problem     // see misplacedGuards
 	successors          map[*Instance]*Instance // the instance in now for one in was, also if it was renamed
 	over                map[string]skippedIn
@@ -218,7 +222,7 @@ func (f *follower) followInstances() {
 		}
 		reason := f.damagedBy(was, now, held)
 		if reason == nil {
-			if now != nil && len(was.Unread) == 0 {
+			if now != nil && len(was.Unread) == 0 && len(f.errors) > 0 {
 				f.altered = f.altered || len(now.Unread) > 0
 				now.Unread = nil // the unreadable addresses were not held before
 			}

@@ -52,7 +52,7 @@ func (f *follower) unguardedBy(previous, next *Instance) *Problem {
 		reason = cmp.Or(reason, f.unfencedBy(was, now))
 	}
 	if (was.TrackChecks != nil && now.TrackChecks == nil) || (was.TrackSrcIP && !now.TrackSrcIP) {
-		reason = cmp.Or(reason, f.errorIn(now.path()))
+		reason = cmp.Or(reason, f.errorAround(was, now, "track_checks"))
 	}
 	return reason
 }
@@ -115,7 +115,17 @@ func (f *follower) errorAround(was, now unit, keyword string) *Problem {
 			reason = cmp.Or(reason, f.errorIn("vrrp_sync_group "+i.SyncGroup, "group"))
 		}
 	}
-	return cmp.Or(reason, f.skipped(now.Name), f.misplaced[keyword])
+	return cmp.Or(reason, f.skipped(now.Name), f.misplaced[keyword], f.ignoredIn(paths))
+}
+
+// ignoredIn returns a warning about an ignored line in one of the blocks, or about one whose block is
+// unknown, such as an include that finds no file.
+func (f *follower) ignoredIn(paths []string) *Problem {
+	at := slices.IndexFunc(f.ignored, func(p Problem) bool { return p.Path == "" || slices.Contains(paths, head(p.Path)) })
+	if at < 0 {
+		return nil
+	}
+	return &f.ignored[at]
 }
 
 // misplacedGuards returns the errors about unknown keywords outside of instances and groups, by the
@@ -165,9 +175,6 @@ func (f *follower) followGroupGuards() {
 		reason := f.untrackedBy(&was.group.Tracking, was, now)
 		if losesPolicy(was, now) {
 			reason = cmp.Or(reason, f.unfencedBy(was, now))
-		}
-		if was.group.GlobalTracking && !now.group.GlobalTracking && len(was.TrackScripts) > 0 {
-			reason = cmp.Or(reason, f.errorIn(now.group.path())) // without it, weighted scripts are ignored
 		}
 		if reason != nil {
 			f.keepGroup(was, now, reason)

@@ -125,6 +125,12 @@ func (f *follower) settleScripts() {
 			line.Weight, line.Reverse = line.Over(scripts[line.Name].Weight, scripts[line.Name].Reverse)
 		}
 	}
+	hasWeightedScript := func(m Ref) bool {
+		return slices.ContainsFunc(f.instances[m.Name].TrackScripts, func(t Track) bool { return t.Weight != 0 })
+	}
+	for _, g := range f.now.SyncGroups { // without this setting, a member's weighted script is ignored
+		g.GlobalTracking = g.GlobalTracking || slices.ContainsFunc(g.Members, hasWeightedScript)
+	}
 	f.now.IneffectiveChecks = slices.DeleteFunc(f.now.IneffectiveChecks, f.isRestored)
 }
 

@@ -97,6 +97,7 @@ func TestReloadKeepsOnlyChecksThatRun(t *testing.T) {
 		isKept        bool
 	}{
 		"a typo in the path":          {text("/bin/true", tracked), text("/bin/ture", tracked), true},
+		"a missing include":           {text("/bin/true", tracked), text("/bin/true", "include checks.cnof"), true},
 		"a check that never ran":      {text("/bin/ture", tracked), text("/bin/ture", tracked+"nonsense 5"), false},
 		"a removal beside old errors": {text("/bin/true", tracked+"nonsense 5"), text("/bin/true", "nonsense 5"), false},
 	} {
