@@ -73,6 +73,15 @@ func TestWaysBackExportThroughALink(t *testing.T) {
 	}
 }
 
+func TestTakeoverBackExportsOverAFileWithErrorsOfItsOwn(t *testing.T) {
+	h := newPushedHost(t, plainVersion)
+	h.put(config.DefaultFile, hostFile{text: plainVersion + "vrrp_instance B {\n", mode: 0o644})
+	h.expect(t, h.back(), "", "keepalived", 2)
+	if got := h.read(config.DefaultFile).text; got != plainVersion {
+		t.Errorf("keepalived runs %q", got)
+	}
+}
+
 func TestFailedTakeoverBackUndoesItsExport(t *testing.T) {
 	h := newPushedHost(t, plainVersion)
 	before := h.files()

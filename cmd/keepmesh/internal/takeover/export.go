@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/export"
@@ -19,7 +20,7 @@ func (t takeover) exportForBack(h hostState, pushed pushedVersion) (undo func() 
 	file := t.root + h.options.Node.ConfigFile
 	info, err := os.Stat(file)
 	hasNothing := pushed.number == 0 && (err != nil || info.Size() == 0)
-	if hasNothing || checkExported(io.Discard, pushed, file) == nil {
+	if hasNothing || !needsExport(pushed, file) {
 		return nil, nil
 	}
 	active := pushed.load(file)
@@ -37,11 +38,27 @@ func (t takeover) exportForRemoval(h hostState) error {
 		return err
 	}
 	active := pushed.load(file)
-	if err := checkExportable(active); err != nil || checkExported(io.Discard, pushed, file) == nil {
+	if err := checkExportable(active); err != nil || !needsExport(pushed, file) {
 		return err
 	}
 	_, err = t.export(pushed, active, file)
 	return err
+}
+
+// needsExport reports whether keepalived may not run the active configuration from its file. An error
+// that only the file has counts too, because keepalived may stop at a line that keepmesh skips.
+func needsExport(pushed pushedVersion, file string) bool {
+	if checkExported(io.Discard, pushed, file) != nil {
+		return true
+	}
+	if pushed.number == 0 {
+		return false
+	}
+	_, known := config.Load(pushed.text, config.Options{NodeID: pushed.nodeID})
+	_, problems := config.Load(config.File(file), config.Options{NodeID: pushed.keepalivedID})
+	return slices.ContainsFunc(problems, func(p config.Problem) bool {
+		return p.Severity == config.Error && !slices.ContainsFunc(known, func(k config.Problem) bool { return k.Key() == p.Key() })
+	})
 }
 
 // checkExportable fails if keepalived cannot serve the addresses of a configuration, which may be nil.
