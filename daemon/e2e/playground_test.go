@@ -132,7 +132,7 @@ func TestPlaygroundWithoutRoot(t *testing.T) {
 	p.enter("status", "3 of 3 nodes")
 	p.failsOver("fail")
 	p.enter("repair", "served")
-	p.enter("config edit --yes --now", "version 2 .* now calls 192.0.2.7")
+	p.enter("config edit --yes --allow-loss --now", "version 2 .* now calls 192.0.2.7")
 
 	// The address has a holder only if the check runs, and fails to write.
 	conf := string(script.Must(os.ReadFile("../../deploy/examples/three-nodes.conf")))
@@ -140,10 +140,10 @@ func TestPlaygroundWithoutRoot(t *testing.T) {
 	script.Check(os.WriteFile(p.dir+"/my own.conf", []byte(conf), 0o644))
 	script.Check(os.Chmod(p.dir+"/my own.conf", 0o644))
 	if lab.HasReadOnly() {
-		p.enter("lb3 config push --yes --now 'my own.conf'", "version 3")
+		p.enter("lb3 config push --yes --allow-loss --now 'my own.conf'", "version 3")
 		p.enter("repair", `lb\d served\.`)
 	} else {
-		p.enter("lb3 config push --yes --now 'my own.conf'", "refuses to run")
+		p.enter("lb3 config push --yes --allow-loss --now 'my own.conf'", "refuses to run")
 	}
 	script.Check(p.cmd.Process.Signal(syscall.SIGHUP))
 	p.exitsCleanly(interrupted)
