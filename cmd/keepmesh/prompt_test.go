@@ -71,7 +71,7 @@ func TestGuardsAskAtATerminalAndRefuseAScript(t *testing.T) {
 		{"maintenance on", "n", true, true, ""},
 		{"maintenance on", "y", true, true, "/v1/maintenance"},
 		{"maintenance on --yes", "n", false, false, "/v1/maintenance"}, // the daemon's reply has the warning
-		{"maintenance on", script, false, false, ""}, // the error has the warning
+		{"maintenance on", script, false, false, ""},                   // the error has the warning
 		{"maintenance on --json", script, false, false, ""},
 		{"maintenance on --yes", script, false, false, "/v1/maintenance"},
 		{"maintenance on w", script, false, false, "/v1/maintenance"},

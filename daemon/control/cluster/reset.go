@@ -12,8 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
-	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
