@@ -71,6 +71,10 @@ func inviteCommand() *cobra.Command {
 					fmt.Fprintf(cmd.ErrOrStderr(), "New hosts must reach this node at %s.\n"+
 						"--bind chooses that address when a cluster is formed. To change it now, edit `bind` and `join` in mesh.conf and reload.\n", x.Addr)
 				}
+				if x.SecondAddr != "" {
+					fmt.Fprintf(cmd.ErrOrStderr(), "The cluster's second path is %s. Open the ports on that network too, or the failure of the first\n"+
+						"can give an address two holders. `keepmesh preflight` tests both paths.\n", x.SecondAddr)
+				}
 				if x.Alternative != "" {
 					fmt.Fprintf(cmd.ErrOrStderr(), "That network also carries the adverts, so its failure can give an address two holders. The alternative is %s,\n"+
 						"on the network of the virtual addresses. If the cluster may use that network, add it to `bind` on each node.\n", x.Alternative)

@@ -72,6 +72,8 @@ type Invited struct {
 	Until time.Time `json:"until"`
 	Uses  int       `json:"uses"`
 	Role  string    `json:"role"`
+	// SecondAddr is the inviting node's address for a second path, if it has one.
+	SecondAddr string `json:"second_addr,omitempty"`
 	// Alternative is this host's address beside the virtual addresses. It is set only if the request has formed a
 	// cluster on the network of the adverts alone, as when that address is public.
 	Alternative string `json:"alternative,omitempty"`

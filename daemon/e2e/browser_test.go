@@ -302,9 +302,10 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.satisfies("$('differences').textContent == ''")
 	b.picture("healthy", 1200, 900, "light")
 
-	// A check fails on the holder, and its output stays text.
+	// A check fails on the holder, and the anonymous page shows only its exit status.
 	f.write(first.Host, "/run/cache", 0o600, "<b>cache is cold</b>\n")
-	b.shows("#results code", "<b>cache is cold</b>")
+	b.shows("#results", "exit 1")
+	b.satisfies("!document.body.textContent.includes('cache is cold')")
 	b.shows("#h-alarms.bad", "Not served: check chk_cache fails on n1")
 	b.click("#held .more")
 	b.shows("#held .detail", "240 (base 250, -10 chk_cache)")

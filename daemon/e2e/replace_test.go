@@ -66,7 +66,7 @@ func TestRemoveNode(t *testing.T) {
 	}
 	f.powerOff(f.node(3))
 	f.cluster(f.node(1), "have no node to spare", func(s *statusOf) bool { return s.Quorum.FailureTolerance == 0 && s.Quorum.Alive == 2 })
-	if code, text := f.cli(f.node(1), "cluster", "remove", "n2"); code == 0 || !strings.Contains(text, "no majority") {
+	if code, text := f.cli(f.node(1), "cluster", "remove", "--yes", "n2"); code == 0 || !strings.Contains(text, "no majority") {
 		t.Errorf("removing the last spare exits with %d: %s", code, text)
 	}
 	code, text := f.cli(f.node(1), "cluster", "remove", "n3")

@@ -1,12 +1,14 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
 )
 
@@ -116,11 +118,12 @@ func TestNoCommandEndsTheServiceByDefault(t *testing.T) {
 // With nopreempt, nothing but the command itself brings the address back.
 func TestMovesToAFilteredPortGoBack(t *testing.T) {
 	t.Parallel()
-	for _, command := range []string{"maintenance on --wait 1m", "drill " + fleetName + " --way frozen"} {
+	for _, command := range []string{"maintenance on --wait 1m", "drill " + fleetName + " --way frozen", "drill VI_2 --way frozen"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
 			f := newFleet(t, fleetOptions{nodes: 2, advert: fast, conf: func(_ int, text string) string {
-				return edit(t, text, "advert_int", "nopreempt\n    advert_int")
+				return strings.ReplaceAll(text+edit(t, strings.NewReplacer(fleetName, "VI_2", fleetVIP, second).Replace(text), fmt.Sprint("virtual_router_id ", fleetVRID), "virtual_router_id 99"),
+					"advert_int", "nopreempt\n    advert_int")
 			}})
 			n1, n2 := f.node(1), f.node(2)
 			f.start(n1)
@@ -131,14 +134,16 @@ func TestMovesToAFilteredPortGoBack(t *testing.T) {
 			f.filterVIP(n2)
 			f.exits(n1, command, 1, "does not reply on the LAN at its new holder n2.*was undone")
 			f.holds(fleetVIP, "n1")
+			f.holds(second, "n1")
 			f.exits(n1, "maintenance", 3)
 		})
 	}
 }
 
 func isVerifiedAt(s *statusOf, node string) bool {
-	i := s.Named(fleetName)
-	return len(i) == 1 && i[0].Owner == node && i[0].Verified != nil && i[0].Verified.By != ""
+	return len(s.Instances) > 0 && !slices.ContainsFunc(s.Instances, func(i status.Instance) bool {
+		return i.Owner != node || i.Verified == nil || i.Verified.By == ""
+	})
 }
 
 // filterVIP makes the switch drop what a member sends from the floating address, as port security does.

@@ -48,7 +48,11 @@ func (h *kvHandler) getValue(w http.ResponseWriter, r *http.Request) {
 	value, known := h.kv.Get(key)
 	if linearizable {
 		var err error
-		if value, err = h.kv.GetLinearizable(r.Context(), key); err != nil {
+		value, err = h.kv.GetLinearizable(r.Context(), key)
+		if errors.Is(err, consensus.ErrNotFound) {
+			err = &host.StoreError{Text: fmt.Sprintf("no value for %q in the cluster", key), Err: err}
+		}
+		if err != nil {
 			host.Refuse(w, host.StoreStatusCode(err), h.explain(err, fmt.Sprintf("cannot read %q from the cluster", key), "--linearizable=false reads this node's copy, which may be outdated"))
 			return
 		}

@@ -32,6 +32,9 @@ func (m *Member) invite(ctx context.Context, q client.Invite, by string) (client
 	t := token{Addrs: m.seeds(), Pin: pin}
 	x := m.invitations.issue(&t, &q, by)
 	invited := client.Invited{ID: t.ID, Addr: t.Addrs[0], Until: x.Until, Uses: x.Uses, Role: x.Role}
+	if own := m.port.Addrs(); len(own) > 1 {
+		invited.SecondAddr = own[1].String()
+	}
 	if m.isLastOfPair(ctx) {
 		t.Addrs = t.Addrs[:1] // only this node knows the invitation
 		m.invitations.addPending(t.ID, x)

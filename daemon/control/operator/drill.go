@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -64,7 +65,7 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 	}
 	drilled := failover.Instances(&s, want.What)[0]
 	var also []string
-	var moved []client.HandedOver
+	held := []*status.Instance{drilled}
 	for n := range s.Instances {
 		i := &s.Instances[n]
 		if i.Owner != first.From {
@@ -73,7 +74,6 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 		if err := failover.Followed(&s, s.Selector(i)); err != nil {
 			return out, fmt.Errorf("everything that %s holds would move: %w", first.From, err)
 		}
-		moved = append(moved, client.HandedOver{Instance: i.Name, From: first.From})
 		if i == drilled {
 			continue
 		}
@@ -81,16 +81,23 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 			return out, fmt.Errorf("everything that %s holds would move: %w", first.From, err)
 		}
 		also = append(also, i.Name)
+		held = append(held, i)
 	}
 	watching, stopWatch := context.WithCancel(ctx)
 	defer stopWatch()
-	isSilent := o.startWatch(watching, drilled)
+	heard := o.startWatch(watching, first.From, held)
 	err = o.host.Call(ctx, first.To, "/v1/node/rehearse", rehearsal{want.Way, drilled.NameOn(first.To), first.From, want.By}, &out)
 	out.Also, out.Within = also, predictedTime(drilled, want.Way)
-	if err == nil && out.To != out.From && isSilent() {
-		return out, o.goBack(ctx, &s, moved, want.By, silentError{instance: drilled.Name, holder: out.To})
+	if err != nil || out.To == out.From {
+		return out, err
 	}
-	return out, err
+	if silent := o.findSilentInDrill(ctx, &s, heard(), drilled.Name, out.To); silent != nil {
+		moved := xslices.Map(held, func(i *status.Instance) client.HandedOver {
+			return client.HandedOver{Instance: i.Name, From: first.From}
+		})
+		return out, o.goBack(ctx, &s, moved, want.By, silent)
+	}
+	return out, nil
 }
 
 // predictedTime returns the failover time for a kind of drill, or 0 if VRRP's timers apply. Without a

@@ -2,12 +2,14 @@ package operator
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 const watchPath = "/v1/node/watch"
@@ -15,24 +17,31 @@ const watchPath = "/v1/node/watch"
 // watchOrder makes the holder of a drill listen for its successor. The successor cannot see that its own
 // port filters the address, and in a pair the only vrrp process that could verify it is the failed one.
 type watchOrder struct {
-	Instance string `json:"instance"`
+	Instances []string `json:"instances"` // the first is the drilled one
 }
 
-type watchReply struct {
-	Silent bool `json:"silent"` // as in client.HandedOver
-}
-
-// watch replies as soon as another host claims the instance's address, or when the drill must be over.
-func (o *Operator) watch(ctx context.Context, order *watchOrder) watchReply {
+// watch replies as soon as other hosts claim all addresses, or when the drill must be over. The reply is
+// parallel to the order's instances, and has only Reached and Silent.
+func (o *Operator) watch(ctx context.Context, order *watchOrder) []client.HandedOver {
 	snap, _ := o.set.Last()
-	i := snap.Named(order.Instance)
-	if i == nil {
-		return watchReply{}
+	var watched []*ipc.InstanceStatus
+	for _, name := range order.Instances {
+		i := snap.Named(name)
+		if i == nil {
+			return nil // a reload has removed it
+		}
+		watched = append(watched, lan.Outside(&snap, i))
 	}
-	ctx, cancel := context.WithTimeout(ctx, stallTime(i)+returnTime)
+	if len(watched) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stallTime(watched[0])+returnTime)
 	defer cancel()
-	await := o.watchSuccessors(ctx, []*ipc.InstanceStatus{lan.Outside(&snap, i)})[i.Name]
-	return watchReply{Silent: errors.Is(await().Err, lan.ErrSilent)}
+	await := o.watchSuccessors(ctx, watched)
+	return xslices.Map(order.Instances, func(name string) client.HandedOver {
+		seen := await[name]()
+		return client.HandedOver{Reached: seen.At, Silent: seen.silent}
+	})
 }
 
 // stallTime is how long a drill freezes the holder.
@@ -40,18 +49,32 @@ func stallTime(i *ipc.InstanceStatus) time.Duration {
 	return time.Duration(i.DownMS+2*i.AdvertMS) * time.Millisecond
 }
 
-// startWatch sends a watchOrder to the holder of a verified instance. isSilent waits for the reply, and is
-// false without one.
-func (o *Operator) startWatch(ctx context.Context, i *status.Instance) (isSilent func() bool) {
-	replies := make(chan watchReply, 1)
+// startWatch sends a watchOrder for those of a holder's instances that are verified on a LAN. await returns
+// what the holder has heard, or nothing if it does not reply.
+func (o *Operator) startWatch(ctx context.Context, holder string, instances []*status.Instance) (await func() []client.HandedOver) {
+	instances = slices.DeleteFunc(slices.Clone(instances), func(i *status.Instance) bool { return !isVerified(i) || i.Cloud != nil })
+	order := watchOrder{Instances: xslices.Map(instances, func(i *status.Instance) string { return i.NameOn(holder) })}
+	replies := make(chan []client.HandedOver, 1)
 	go func() {
-		var reply watchReply
-		if isVerified(i) {
-			if err := o.host.Call(ctx, i.Owner, watchPath, watchOrder{Instance: i.NameOn(i.Owner)}, &reply); err != nil {
-				o.log.Debug("the holder did not watch the drill", "node", i.Owner, "err", err)
-			}
+		var heard []client.HandedOver
+		if err := o.host.Call(ctx, holder, watchPath, order, &heard); err != nil || len(heard) != len(instances) {
+			o.log.Debug("the holder did not watch the drill", "node", holder, "err", err)
+			heard = nil
 		}
-		replies <- reply
+		for n := range heard {
+			heard[n].Instance, heard[n].From = instances[n].Name, holder
+		}
+		replies <- heard
 	}()
-	return func() bool { return (<-replies).Silent }
+	return func() []client.HandedOver { return <-replies }
+}
+
+// findSilentInDrill is like findSilent. The drilled instance also counts if it has returned by itself.
+func (o *Operator) findSilentInDrill(ctx context.Context, before *status.Status, heard []client.HandedOver, drilled, successor string) error {
+	for _, h := range heard {
+		if h.Instance == drilled && h.Silent != "" {
+			return silentError{address: h.Silent, instance: drilled, holder: successor}
+		}
+	}
+	return o.findSilent(ctx, before, heard)
 }

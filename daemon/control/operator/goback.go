@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -15,31 +17,33 @@ import (
 
 // silentError says that clients reached an instance before a planned move, and do not reach it afterwards.
 type silentError struct {
+	address  string
 	instance string
 	holder   string // empty if no member has taken over
 }
 
 func (e silentError) Error() string {
 	if e.holder == "" {
-		return "no host replies for " + e.instance + " on the LAN after the move"
+		return fmt.Sprintf("no host replies for %s (%s) on the LAN after the move", e.address, e.instance)
 	}
-	return fmt.Sprintf("%s does not reply on the LAN at its new holder %s, whose port may filter the address", e.instance, e.holder)
+	return fmt.Sprintf("%s (%s) does not reply on the LAN at its new holder %s, whose port may filter the address", e.address, e.instance, e.holder)
 }
 
 // findSilent returns a silentError for the first instance that a move has cut off from the LAN, or nil.
 func (o *Operator) findSilent(ctx context.Context, before *status.Status, done []client.HandedOver) error {
-	if !slices.ContainsFunc(done, func(h client.HandedOver) bool { return h.Silent }) {
+	if !slices.ContainsFunc(done, func(h client.HandedOver) bool { return h.Silent != "" }) {
 		return nil
 	}
 	after := host.StatusForDecision(ctx, o.host)
 	for _, h := range done {
 		was, now := movedInstance(before, &after, &h)
-		if !h.Silent || now == nil || !isVerified(was) {
+		if h.Silent == "" || now == nil || !isVerified(was) {
 			continue
 		}
 		// On some LANs the previous holder cannot hear its successor, although a verification gets through.
-		if now.Owner != h.From && !isVerified(now) {
-			return silentError{instance: h.Instance, holder: now.Owner}
+		isOnlyUnheard := h.Reached.IsZero() && isVerified(now)
+		if now.Owner != h.From && !isOnlyUnheard {
+			return silentError{address: h.Silent, instance: h.Instance, holder: now.Owner}
 		}
 	}
 	return nil
@@ -84,7 +88,28 @@ func (o *Operator) goBack(ctx context.Context, before *status.Status, done []cli
 	if failed != nil {
 		return host.Errorf(client.StatusUndone, "%w. Moving it back has failed too (%w), so check `keepmesh status`", reason, failed)
 	}
+	o.awaitVerified(ctx, before, done)
 	return host.Errorf(client.StatusUndone, "%w. The move was undone; find the cause with `keepmesh preflight`", reason)
+}
+
+// verifyPoll is how often awaitVerified reads the status.
+const verifyPoll = 200 * time.Millisecond
+
+// awaitVerified waits until the instances that have gone back are verified again, for at most arriveTime.
+// Otherwise a script that repeats the command at once would find an unverified address, and keep the move.
+func (o *Operator) awaitVerified(ctx context.Context, before *status.Status, done []client.HandedOver) {
+	ctx, cancel := context.WithTimeout(ctx, arriveTime)
+	defer cancel()
+	for {
+		after := o.host.Status(ctx)
+		isPending := func(h client.HandedOver) bool {
+			was, now := movedInstance(before, &after, &h)
+			return now != nil && isVerified(was) && !isVerified(now)
+		}
+		if !slices.ContainsFunc(done, isPending) || !clock.Wait(ctx, verifyPoll) {
+			return
+		}
+	}
 }
 
 // moveBack is a transfer that leaves only the holds from before the failed move.

@@ -117,3 +117,27 @@ func TestDrillFailsAtASilentSuccessor(t *testing.T) {
 		})
 	}
 }
+
+func TestRepeatedMoveGoesBackAgain(t *testing.T) {
+	for name, move := range plannedMoves {
+		play(t, []int{200, 150, 100}, func(w *world) {
+			w.change(func() { w.verifies, w.verifyTime, w.node("lb2").filtered = true, 2*time.Second, true })
+			for attempt := range 2 {
+				if err := move(w, "lb1", false); !wentBack(err) {
+					t.Errorf("%s, attempt %d: %v", name, attempt, err)
+				}
+			}
+		})
+	}
+}
+
+func TestMoveGoesBackForASecondAddress(t *testing.T) {
+	for name, move := range plannedMoves {
+		play(t, []int{200, 150, 100}, func(w *world) {
+			w.change(func() { w.verifies, w.second = true, "10.0.0.101" })
+			if err := move(w, "lb1", false); !wentBack(err) || !strings.Contains(err.Error(), "10.0.0.101 (VI_1) does not reply") {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -226,54 +225,10 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 		}
 		seen := await()
 		out[n].Reached = seen.At
-		out[n].Silent = errors.Is(seen.Err, lan.ErrSilent)
+		out[n].Silent = seen.silent
 		if seen.Err != nil {
 			out[n].Problem = seen.Err.Error()
 		}
 	}
 	return out, nil
-}
-
-// watchSuccessors listens for the announcements of the instances' successors, once on each LAN. It is
-// listening when it returns. The result has a function for each instance's name that waits for its answer.
-func (o *Operator) watchSuccessors(ctx context.Context, instances []*ipc.InstanceStatus) map[string]func() lan.Answer {
-	out := map[string]func() lan.Answer{}
-	byLAN := map[lan.LAN][]*ipc.InstanceStatus{}
-	addresses := map[lan.LAN][]netip.Addr{} // parallel to byLAN
-	for _, i := range instances {
-		address, err := lan.WatchedAddress(i)
-		if err != nil {
-			out[i.Name] = func() lan.Answer { return lan.Answer{Err: err} }
-			continue
-		}
-		on := lan.Target{Dev: i.Interface, Addr: address}.LAN()
-		byLAN[on] = append(byLAN[on], i)
-		addresses[on] = append(addresses[on], address)
-	}
-	for on, list := range byLAN {
-		await := o.watchLAN(ctx, list, addresses[on])
-		for n, i := range list {
-			out[i.Name] = func() lan.Answer { return await(addresses[on][n]) }
-		}
-	}
-	return out
-}
-
-// watchLAN is watchSuccessors for the instances of one LAN.
-func (o *Operator) watchLAN(ctx context.Context, instances []*ipc.InstanceStatus, addresses []netip.Addr) (await func(netip.Addr) lan.Answer) {
-	p, _, err := o.set.Open(instances[0], instances[1:]...)
-	if err != nil {
-		return func(netip.Addr) lan.Answer { return lan.Answer{Err: err} }
-	}
-	var answers map[netip.Addr]lan.Answer // valid once done is closed
-	done := make(chan struct{})
-	go func() {
-		defer p.Close()
-		defer close(done)
-		answers = lan.FirstAnswers(ctx, p, addresses)
-	}()
-	return func(address netip.Addr) lan.Answer {
-		<-done
-		return answers[address]
-	}
 }

@@ -240,7 +240,11 @@ func checkPaths(ctx context.Context, m *cluster.Member, n *mesh.Node, snap *ipc.
 	out := preflight.Reached{Node: n.Name}
 	var all sync.WaitGroup
 	all.Go(func() {
-		for _, a := range host.APIAddrs(n) {
+		addrs := host.APIAddrs(n)
+		if m.SinglePath() {
+			addrs = addrs[:1] // this node may have no route to the second network
+		}
+		for _, a := range addrs {
 			if _, err := host.Get[status.Node](ctx, m.Transport(), a.String(), "/v1/node"); err != nil {
 				out.TCP = "port " + strconv.Itoa(int(a.Port())) + ": " + host.StripURL(err).Error()
 				if errors.Is(err, context.DeadlineExceeded) {
