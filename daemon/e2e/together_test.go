@@ -49,12 +49,12 @@ func TestCommandsOnAllNodesAtOnce(t *testing.T) {
 		endsCluster   bool
 	}{
 		{"maintenance in a pair", "maintenance on --strict", pair, []int{1}, []int{1}, false},
-		{"maintenance of three", "maintenance on --strict", fenced, []int{2}, []int{2}, false},
+		{"maintenance of three", "maintenance on --strict --yes", fenced, []int{2}, []int{2}, false},
 		{"waiting maintenance of three", "maintenance on --wait 3s", fenced, []int{1}, []int{1}, false},
 		{"leave in a pair", "cluster leave --yes", pair, []int{2}, []int{1}, true},
 		{"leave of three", "cluster leave --yes", fenced, []int{3}, []int{1}, true},
-		{"remove in a pair", "cluster remove NEXT", pair, []int{1}, []int{0}, false},
-		{"remove of three", "cluster remove NEXT", fenced, []int{2}, []int{0}, false},
+		{"remove in a pair", "cluster remove --yes NEXT", pair, []int{1}, []int{0}, false},
+		{"remove of three", "cluster remove --yes NEXT", fenced, []int{2}, []int{0}, false},
 		// The second reset is refused unless the first node has the state again.
 		{"reset in a pair", "cluster reset --yes", pair, []int{1, 2}, []int{1, 2}, false},
 		{"reset of three", "cluster reset --yes", fenced, []int{3}, []int{3}, false},

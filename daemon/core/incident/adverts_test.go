@@ -41,3 +41,14 @@ func TestLostAdvertsOfAnotherNodeKeepNoIncidentOpen(t *testing.T) {
 	w.show(time.Minute, waitsOn(status.OfVerdict, "lb2"))
 	w.sent("firing warning takeover_blocked", "firing warning verdict", "resolved warning takeover_blocked")
 }
+
+// Polls are rare while an incident is only excused, so its quiet time cannot count from the last one.
+func TestOnePollBetweenTwoSymptomsResolvesNothing(t *testing.T) {
+	w := newWorld(t)
+	w.show(time.Minute, barred("lb1"))
+	w.show(time.Minute, waitsOn(status.OfVerdict, "lb1"))
+	w.status.AsOf = w.status.AsOf.Add(Settle)
+	w.show(FastPoll)
+	w.show(time.Minute, barred("lb1"))
+	w.sent("firing warning takeover_blocked")
+}
