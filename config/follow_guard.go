@@ -155,7 +155,7 @@ func (f *follower) keepGuards(was, now *Instance) {
 	now.Tracking = f.usable(was.Tracking)
 	now.TrackChecks, now.TrackSrcIP = was.TrackChecks, was.TrackSrcIP
 	now.FencingPolicy = was.FencingPolicy
-	f.keep("the tracking and fencing of "+now.path(), reason)
+	f.keep("the protection (checks and fencing) of "+now.path(), reason)
 }
 
 // usable returns the trackers without the interfaces that are gone.

@@ -197,7 +197,7 @@ type ConfigAnswer struct {
 	Away []string `json:"away,omitempty"`
 	// Losses, in a plan, would refuse the push without Options.AllowLoss.
 	Losses effects.Losses `json:"losses,omitzero"`
-	// Unprobed counts the new addresses of a rollback that no node has probed, so another host may use them.
+	// Unprobed counts the new addresses that no node has probed, in a rollback or on a link that is down.
 	Unprobed int `json:"unprobed,omitempty"`
 	// Blocked says why nothing can be pushed at the moment, and what to do.
 	Blocked string `json:"blocked,omitempty"`

@@ -53,7 +53,7 @@ type addressChecker struct {
 // newAddressCheck is the result for a push none of whose new addresses is known to be in use.
 type newAddressCheck struct {
 	unused   []string // those for which any later reply from another host is a duplicate IP, sorted
-	unprobed int      // how many a rollback has left without a probe
+	unprobed int      // how many have no probe, in a rollback or because their interface is down on all nodes
 }
 
 // scanOptions describe the request for which addresses are probed.

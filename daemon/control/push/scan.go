@@ -101,14 +101,30 @@ func (s *scan) probeAll(ctx context.Context, report func(client.ProbeProgress)) 
 		shares, estimate = s.divide(false)
 	}
 	var left []string
-	for _, address := range slices.SortedFunc(maps.Keys(s.pending()), netip.Addr.Compare) {
+	for _, address := range slices.SortedFunc(maps.Keys(s.unprobed()), netip.Addr.Compare) {
 		left = append(left, address.String())
 	}
 	if len(left) > 0 {
-		return fmt.Errorf("no node could probe %s, so another host may use %s. Check that the interface is up, or add --skip-probes",
+		return fmt.Errorf("no node could probe %s, so another host may use %s. Check the nodes with `keepmesh status`, or add --skip-probes",
 			phrase.FirstOf(left, maxNamedUnprobed), phrase.Either(len(left) == 1, "it", "them"))
 	}
 	return nil
+}
+
+// unprobed returns the pending addresses that a node would take now. It leaves out those whose interface is
+// down on all nodes, as before a VLAN is created.
+func (s *scan) unprobed() map[netip.Addr]bool {
+	pending, left := s.pending(), map[netip.Addr]bool{}
+	for name, q := range s.requests {
+		isDown := setOf(cmp.Or(s.replies[name], &usageReply{}).Down)
+		for a := range xslices.Refs(q.Addresses) {
+			address := a.Prefix.Addr()
+			if _, isPending := pending[address]; isPending && !isDown[address] {
+				left[address] = true
+			}
+		}
+	}
+	return left
 }
 
 // noteFailures leaves a share to the other nodes if its own has made no progress with it.

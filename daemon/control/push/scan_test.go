@@ -55,7 +55,7 @@ func TestPushProbesEveryNewAddress(t *testing.T) {
 		"the last of 60":         {text: withNew(60, ""), refusal: inUse, within: 35 * time.Second},
 		"--allow-loss":           {text: withNew(60, ""), options: versions.Options{AllowLoss: true}, refusal: inUse, within: 35 * time.Second},
 		"one link is down":       {text: withNew(60, ""), lb2: linkDown, refusal: inUse, within: 70 * time.Second},
-		"all links are down":     {text: withNew(60, ""), lb1: linkDown, lb2: linkDown, refusal: "no node could probe", within: time.Second},
+		"all links are down":     {text: withNew(60, ""), lb1: linkDown, lb2: linkDown, within: time.Second},
 		"too many":               {text: withNew(240, ""), refusal: "--skip-probes", within: time.Second},
 		"too many for one node":  {text: withNew(120, ""), lb2: linkDown, refusal: "--skip-probes", within: time.Second},
 		"--skip-probes":          {text: withNew(240, ""), options: versions.Options{SkipProbes: true}, within: time.Second},

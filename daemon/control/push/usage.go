@@ -93,10 +93,11 @@ type duplicateDetector struct {
 	probes *lan.Client
 
 	// The functions are those of Settings.
-	last     func() ipc.Snapshot
-	view     func() mesh.View
-	gateways func(dev string) []netip.Addr
-	listen   func(ctx context.Context, interfaces []string, each func(vrids.Row)) error
+	last       func() ipc.Snapshot
+	view       func() mesh.View
+	gateways   func(dev string) []netip.Addr
+	isLinkDown func(dev string) bool
+	listen     func(ctx context.Context, interfaces []string, each func(vrids.Row)) error
 }
 
 // usage probes new addresses, and finds out who the hosts are that reply.
@@ -162,6 +163,9 @@ func (d *duplicateDetector) usageProbes(addresses []newAddress) (probes []usageP
 		}
 		if _, known := gateways[a.Dev]; !known && d.gateways != nil {
 			gateways[a.Dev] = d.gateways(a.Dev)
+		}
+		if _, known := isDown[a.Dev]; !known && d.isLinkDown != nil {
+			isDown[a.Dev] = d.isLinkDown(a.Dev)
 		}
 		x := usageProbe{newAddress: a, isGateway: slices.Contains(gateways[a.Dev], address)}
 		x.request.Target = lan.Target{Dev: a.Dev, Addr: address, Held: true} // silence is the healthy result

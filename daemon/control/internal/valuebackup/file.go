@@ -15,6 +15,8 @@ type header struct {
 	ClusterName string `json:"cluster_name"`
 	ClusterID   string `json:"cluster_id"`
 	Revision    uint64 `json:"revision"` // of the store when the copy was made
+	// Ancestors are the earlier cluster IDs whose values the store has had. This copy outdates all of theirs.
+	Ancestors []string `json:"ancestors,omitempty"`
 }
 
 // value is one key of the store.

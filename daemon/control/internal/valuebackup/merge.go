@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
@@ -49,22 +51,31 @@ func (r record) hasWritten(revision uint64) bool {
 // merge writes those values of a copy that are newer than the copies before it. It keeps the values that
 // were written in the new cluster.
 func (k *Keeper) merge(ctx context.Context, h header, values []value) error {
+	var copies record // has the merges of this cluster ID and of its ancestors
+	for _, id := range h.Ancestors {
+		ancestor, err := k.outdate(ctx, id)
+		if err != nil {
+			return err
+		}
+		copies.Merges = append(copies.Merges, ancestor.Merges...)
+	}
 	r, claim, err := k.claim(ctx, h)
 	if err != nil || claim == 0 {
 		return err
 	}
+	copies.Merges = append(copies.Merges, r.Merges...)
 	inCopy := map[string]bool{}
 	for _, v := range values {
 		inCopy[v.Key] = true
 		current, exists := k.Store.Get(v.Key)
-		if v.Revision > r.Revision && (!exists || r.hasWritten(current.Revision)) {
+		if v.Revision > r.Revision && (!exists || copies.hasWritten(current.Revision)) {
 			if _, err := k.Store.CompareAndSwap(ctx, v.Key, current.Revision, v.Data); exceptConflict(err) != nil {
 				return err
 			}
 		}
 	}
 	for _, key := range k.Keys() {
-		if current, _ := k.Store.Get(key); !inCopy[key] && r.hasWritten(current.Revision) {
+		if current, _ := k.Store.Get(key); !inCopy[key] && copies.hasWritten(current.Revision) {
 			if err := k.Store.CompareAndDelete(ctx, key, current.Revision); exceptConflict(err) != nil {
 				return err
 			}
@@ -77,6 +88,29 @@ func (k *Keeper) merge(ctx context.Context, h header, values []value) error {
 	}
 	k.Log.Info("restored the values of `keepmesh cluster put` from a backup", "values", len(values))
 	return nil
+}
+
+// ancestorsOf returns the other cluster IDs that have a record in a store.
+func ancestorsOf(state *consensus.State) (ids []string) {
+	for key := range state.KV {
+		if id, isRecord := strings.CutPrefix(key, recordPrefix); isRecord && id != state.Cluster.ID {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// outdate records that the store needs no further copy of a cluster ID, and returns that record.
+func (k *Keeper) outdate(ctx context.Context, clusterID string) (record, error) {
+	r, claim, err := k.claim(ctx, header{ClusterID: clusterID, Revision: math.MaxUint64})
+	if err != nil || claim == 0 {
+		return r, err
+	}
+	r.Revision = math.MaxUint64
+	r.Merges = r.Merges[:len(r.Merges)-1] // this claim writes no value
+	_, err = k.Store.CompareAndSwap(ctx, recordPrefix+clusterID, claim, r.encode())
+	return r, err
 }
 
 // claim waits until no other node merges, and records that this one does. It returns the record and

@@ -118,6 +118,7 @@ func (k *Keeper) update(ctx context.Context) error {
 			return err
 		}
 		h := header{ClusterName: state.Cluster.Name, ClusterID: state.Cluster.ID, Revision: max(state.Revision, now.newest)}
+		h.Ancestors = ancestorsOf(&state)
 		if err := write(k.Path, h, values); err != nil {
 			return err
 		}

@@ -24,7 +24,11 @@ type cluster struct {
 func newCluster(t *testing.T, id string) *cluster { return &cluster{hosttest.NewStore(), t, id} }
 
 func (c *cluster) State() consensus.State {
-	return consensus.State{Revision: c.Revision(), Cluster: consensus.Cluster{ID: c.id, Name: "edge"}}
+	s := consensus.State{Revision: c.Revision(), Cluster: consensus.Cluster{ID: c.id, Name: "edge"}, KV: map[string]consensus.Entry{}}
+	if _, exists := c.Get(recordPrefix + "old"); exists {
+		s.KV[recordPrefix+"old"] = consensus.Entry{}
+	}
+	return s
 }
 
 func (c *cluster) values() map[string]string {
@@ -122,4 +126,20 @@ func TestAbandonedMergeIsFinished(t *testing.T) {
 		c.restore(path)
 		c.expect(map[string]string{"a": "1"})
 	})
+}
+
+func TestCopyOfARestoredClusterOutdatesItsAncestors(t *testing.T) {
+	for _, order := range [][]int{{0, 1}, {1, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			first := newCluster(t, "old").backup("a", "1", "b", "1", "c", "1")
+			restored := newCluster(t, "restored")
+			restored.restore(newCluster(t, "old").backup("a", "1", "b", "1", "c", "1"))
+			copies := []string{first, restored.backup("a", "3", "b", "", "d", "1")}
+			c := newCluster(t, "new")
+			for _, n := range order {
+				c.restore(copies[n])
+			}
+			c.expect(map[string]string{"a": "3", "c": "1", "d": "1"})
+		})
+	}
 }
