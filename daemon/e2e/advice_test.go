@@ -149,7 +149,7 @@ func (f *fleet) confirming(vip string) {
 	f.t.Helper()
 	m := f.node(1)
 	f.write(m.Host, pushFile, 0o600, pushText("", vip))
-	p, err := m.Start(lab.Cmd{Argv: []string{binary, "config", "push", "--yes", "--now", "--confirm", "5m", "--run-dir", lab.RunDir, pushFile}})
+	p, err := m.Start(lab.Cmd{Argv: []string{binary, "config", "push", "--yes", "--allow-loss", "--now", "--confirm", "5m", "--run-dir", lab.RunDir, pushFile}})
 	if err != nil {
 		f.t.Fatal(err)
 	}

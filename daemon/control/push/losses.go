@@ -1,6 +1,7 @@
 package push
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -24,6 +25,17 @@ func (c *Pusher) losses(routers []effects.Router, checks []client.ConfigCheck, o
 	l.Unfenced = slices.Compact(slices.Sorted(slices.Values(l.Unfenced)))
 	l.Unchecked = slices.Compact(slices.Sorted(slices.Values(l.Unchecked)))
 	return l
+}
+
+// refuseHarm fails if a push has a clash or a loss that its options do not accept. clash is empty if there is none.
+func (c *Pusher) refuseHarm(clash string, routers []effects.Router, checks []client.ConfigCheck, opt *versions.Options) error {
+	if clash != "" && !opt.Force {
+		return errors.New(clash)
+	}
+	if lost := c.losses(routers, checks, opt); !lost.IsZero() {
+		return lossError(lost)
+	}
+	return nil
 }
 
 func lossError(l effects.Losses) error {
