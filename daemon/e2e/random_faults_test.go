@@ -80,12 +80,12 @@ var troubles = []trouble{
 		f.start(m)
 	}},
 	{name: "removed and reset", do: func(f *fleet, m *member, _ *rand.Rand) {
-		f.mustCLI(f.other(m), "cluster", "remove", nodeName(m))
+		f.mustCLI(f.other(m), "cluster", "remove", "--yes", nodeName(m))
 		f.cluster(m, "know that it was removed", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "removed") })
 		f.mustCLI(m, "cluster", "reset")
 	}},
 	{name: "removed for good", least: minClusterSize + 1, do: func(f *fleet, m *member, _ *rand.Rand) {
-		f.mustCLI(f.other(m), "cluster", "remove", nodeName(m))
+		f.mustCLI(f.other(m), "cluster", "remove", "--yes", nodeName(m))
 		f.powerOff(m)
 		f.forget(m)
 	}},
