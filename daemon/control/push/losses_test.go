@@ -11,6 +11,7 @@ import (
 
 func TestPushWithALossNeedsAFlag(t *testing.T) {
 	const second = "10.0.0.101/24"
+	const anyHost = "global_defs {\n dynamic_interfaces\n}\n" // a new instance needs its interface otherwise
 	with := func(lines string) string { return strings.Replace(withMore(), "  priority", lines+"\n  priority", 1) }
 	tracked := func(prefix string) string {
 		return "vrrp_script ok {\n script /bin/true\n}\n" + with("track_script {\n"+prefix+"ok\n}")
@@ -33,7 +34,7 @@ func TestPushWithALossNeedsAFlag(t *testing.T) {
 		"an address of lb3":        {now: withMore("@lb3 " + second), next: withMore(), isLb3Off: true, loss: second},
 		"lb3 keeps its address":    {now: withMore("@lb3 " + second), next: "# new\n" + withMore("@lb3 "+second), isLb3Off: true},
 		"a static address":         {now: withMore() + "static_ipaddress {\n10.0.7.1 dev lo\n}\n", next: withMore(), loss: "10.0.7.1/32 (static)"},
-		"a renamed instance":       {now: tracked(""), next: strings.Replace(tracked(""), "VI_1", "VI_2", 1)},
+		"a renamed instance":       {now: tracked(""), next: anyHost + strings.Replace(tracked(""), "VI_1", "VI_2", 1)},
 		"a virtual server":         {now: withMore() + web, next: withMore(), loss: "virtual server TCP 10.0.0.100:80 would go away"},
 		"another protocol":         {now: withMore() + web, next: withMore() + server("10.0.0.100 80", "UDP"), loss: "TCP 10.0.0.100:80"},
 		"a server becomes a group": {now: withMore() + web, next: withMore() + group("10.0.0.100 80")},
