@@ -112,9 +112,9 @@ unprivileged: ## plain `go test ./...` as nobody, in a copy without git; needs r
 
 check: format build apidiff lint ## what a commit has to pass: format, build, API compatibility, lint (go vet is a part of it)
 
-# The verdict of the checks depends on the version of Go, and go.mod's toolchain is only a minimum. So
-# they use that toolchain unless this machine's Go is of the same series, such as 1.27.
-TOOLCHAIN := $(shell sed -n 's/^toolchain //p' go.mod)
+# The verdict of the checks depends on the version of Go, and go.mod's version is only a minimum. So
+# they use that version unless this machine's Go is of the same series, such as 1.27.
+TOOLCHAIN := $(shell sed -n 's/^go /go/p' go.mod)
 CHECKING = case "$$($(GO) env GOVERSION)" in $(basename $(TOOLCHAIN)).*) ;; *) export GOTOOLCHAIN=$(TOOLCHAIN) ;; esac;
 
 format:

@@ -1,15 +1,13 @@
 module github.com/keepmesh/keepmesh
 
-go 1.27.0
-
-toolchain go1.27.5
+go 1.27.5
 
 // An SSL_GET asks whether a server works, whatever its certificate is like. Our own listeners
 // and the cloud clients take these settings back: see internal/stricttls.
 godebug (
 	rsa1024min=0
 	// P-384 doubles the CPU time of an HTTPS check, so prefer X25519. Unlike the other settings, this
-	// one holds for every connection. Early releases of Go 1.27 lack it, so use the toolchain above.
+	// one holds for every connection. Earlier releases of Go 1.27 lack it, hence the go line above.
 	tlsdemote256ecc=0
 	tlsmaxrsasize=16384
 	tlssha1=1

@@ -1,8 +1,6 @@
 module github.com/keepmesh/keepmesh/ci/apidiff
 
-go 1.27.0
-
-toolchain go1.27.5
+go 1.27.5
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f

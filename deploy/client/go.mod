@@ -1,9 +1,7 @@
 // What the client needs is a module of its own: the daemon's stays small.
 module github.com/keepmesh/keepmesh/deploy/client
 
-go 1.27.0
-
-toolchain go1.27.5
+go 1.27.5
 
 tool github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen
 

@@ -1,9 +1,7 @@
 // The package builder is a separate module, to keep its dependencies out of the daemon's.
 module github.com/keepmesh/keepmesh/deploy/packages
 
-go 1.27.4
-
-toolchain go1.27.5
+go 1.27.5
 
 require (
 	github.com/google/go-containerregistry v0.22.1
