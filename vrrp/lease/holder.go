@@ -164,6 +164,8 @@ type group struct {
 	urgent  bool
 	begun   vrrp.Instant // when the first claim began
 
+	openUntil vrrp.Instant // see KeepOpen
+
 	held        bool         // at least one part is held
 	until, stay vrrp.Instant // as last reported by Won
 
@@ -323,6 +325,13 @@ func (h *Holder) Claim(now vrrp.Instant, id ID, addresses []Address, epoch uint6
 		}
 		return !stays
 	})
+}
+
+// KeepOpen keeps the claim of a group from timing out before the given time, unless a voter refuses it.
+func (h *Holder) KeepOpen(id ID, until vrrp.Instant) {
+	if at, ok := h.find(id); ok {
+		h.groups[at].openUntil = until
+	}
 }
 
 // Release gives up a group. Its addresses must already be silent on this node.

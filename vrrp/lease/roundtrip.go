@@ -103,5 +103,8 @@ func (h *Holder) claimTimeout(e *group) time.Duration {
 	if e.handoverAsked != 0 { // the owner has to release the address first
 		timeout *= handoverFactor
 	}
+	if e.refused == 0 {
+		timeout = max(timeout, e.openUntil.Sub(e.begun))
+	}
 	return e.queued + timeout
 }

@@ -266,7 +266,7 @@ func (q *Quorum) won(g *leaseGroup, a *lease.Won) {
 	if a.New {
 		g.takeover = nil
 		g.verdict, g.text = "", ""
-		g.unleased = false
+		g.unleased, g.graceEnd = false, 0
 	}
 }
 

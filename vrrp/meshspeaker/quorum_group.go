@@ -24,6 +24,8 @@ type leaseGroup struct {
 	// unleased is set if a reload moved an instance under the quorum policy while it held its
 	// addresses, until a lease is granted.
 	unleased bool
+	// graceEnd is until when such a group waits for voters that do not reply; 0: it does not.
+	graceEnd vrrp.Instant
 	// passedOn is set while a reload gives addresses of the group to another one, with their lease.
 	passedOn bool
 	// takeover is set while the open claim is the veto's or an heir's initiative, not the Router's.
@@ -76,9 +78,8 @@ func (q *Quorum) assignGroups(now vrrp.Instant) {
 		}
 		g := next[first.ID]
 		groupOf[in] = g
-		g.unleased = g.unleased || (in.Holds && in.leaseGroup == nil)
-		if old := in.leaseGroup; old != nil && in.Holds {
-			g.until = vrrp.Earliest(g.until, old.until) // a reload must not revive an expired lease
+		if in.Holds {
+			q.continueHolding(now, g, in.leaseGroup)
 		}
 		in.leaseAddresses = nil
 		for _, a := range in.settings.Leased {
@@ -129,9 +130,29 @@ func (q *Quorum) assignGroups(now vrrp.Instant) {
 			q.holder.Release(now, g.id) // it claims all its addresses again after the handover
 		} else if g.holds() || q.holder.Has(g.id) {
 			q.holder.Claim(now, g.id, g.addresses, q.epoch(g), g.instances[0].Priority, false)
+			q.holder.KeepOpen(g.id, g.graceEnd)
 		}
 	}
 	q.needsFlush = true
+}
+
+// firstClaimGrace is how long a holder that comes under the quorum policy waits for its first lease. Its
+// voters run the same reload, and do not reply meanwhile.
+const firstClaimGrace = lease.MaxDuration
+
+// continueHolding passes the state of a holding instance's previous group to g. previous is nil if the
+// instance needed no lease.
+func (q *Quorum) continueHolding(now vrrp.Instant, g, previous *leaseGroup) {
+	if previous != nil {
+		g.until = vrrp.Earliest(g.until, previous.until) // a reload must not revive an expired lease
+		g.unleased = g.unleased || previous.unleased
+		g.graceEnd = vrrp.Earliest(g.graceEnd, previous.graceEnd)
+		return
+	}
+	g.unleased = true
+	if !q.standalone { // that mode may be ending because another node holds
+		g.graceEnd = vrrp.Earliest(g.graceEnd, now.Add(firstClaimGrace))
+	}
 }
 
 // holds reports whether any of the group's addresses are in the kernel.
