@@ -79,6 +79,10 @@ func inviteCommand() *cobra.Command {
 					fmt.Fprintf(cmd.ErrOrStderr(), "That network also carries the adverts, so its failure can give an address two holders. The alternative is %s,\n"+
 						"on the network of the virtual addresses. If the cluster may use that network, add it to `bind` on each node.\n", x.Alternative)
 				}
+				if x.AddsThirdVote {
+					fmt.Fprintln(cmd.ErrOrStderr(), "With a third vote the cluster fences its addresses. Nobody will serve while two of three nodes are down.\n"+
+						"To prefer availability, add `fencing { policy availability }` to mesh.conf and reload.")
+				}
 				if port, isDefault := cluster.PortOfToken(x.Token); !isDefault {
 					fmt.Fprintf(cmd.ErrOrStderr(), "This cluster does not use the default ports. Allow TCP and UDP %d and UDP %d between its hosts.\n", port, port+1)
 				}

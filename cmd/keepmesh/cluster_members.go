@@ -25,7 +25,7 @@ func removeCommand() *cobra.Command {
 			"its addresses and enters maintenance. It loses its vote, and from then on takes an address only if\n" +
 			"no member does. The command waits up to 15 s until it has recorded that. On that host,\n" +
 			"`keepmesh cluster leave` takes it out for good, and `keepmesh cluster reset` makes it a new member.\n" +
-			"If an address would lose its service or its spare, the command asks, and needs --yes in a script.\n" +
+			"If an address would lose its service, its spare or its fencing, the command asks, and needs --yes in a script.\n" +
 			"\n" + turnHelp + voterWaitHelp +
 			"\nIf the node is down, keep it off or reset it, because it may still honor a lease that it granted.",
 		Example: "  keepmesh cluster remove lb3",
@@ -62,7 +62,7 @@ func removeCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove it even if the cluster loses its quorum or an address loses its holder; implies --yes")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if an address loses its spare")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if an address loses its spare or its fencing")
 	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }

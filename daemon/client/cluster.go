@@ -72,6 +72,8 @@ type Invited struct {
 	Until time.Time `json:"until"`
 	Uses  int       `json:"uses"`
 	Role  string    `json:"role"`
+	// AddsThirdVote means that the new hosts can give the cluster three votes, with which it fences.
+	AddsThirdVote bool `json:"adds_third_vote,omitempty"`
 	// SecondAddr is the inviting node's address for a second path, if it has one.
 	SecondAddr string `json:"second_addr,omitempty"`
 	// Alternative is this host's address beside the virtual addresses. It is set only if the request has formed a

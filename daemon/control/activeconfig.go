@@ -16,10 +16,11 @@ type activeConfig struct {
 	push.Text
 	skipped   []string // instances that could not be created
 	forOthers []string // @ids that apply to other nodes
+	policies  settings.Policies
 }
 
 func newActiveConfig(cfg *settings.Control) *activeConfig {
-	c := &activeConfig{skipped: cfg.Unmade, forOthers: cfg.ForOthers, Text: push.Text{
+	c := &activeConfig{skipped: cfg.Unmade, forOthers: cfg.ForOthers, policies: cfg.Policies, Text: push.Text{
 		Mark: cfg.InForce, Hash: cfg.InForce.Hash, NodeID: cfg.NodeID, Name: cfg.NodeName, OwnFile: cfg.OwnFile, OwnPolicy: cfg.OwnPolicy,
 		NewErrors: cfg.NewErrors.Keys, Interfaces: cfg.Interfaces, OwnName: cfg.OwnName,
 	}}

@@ -38,6 +38,7 @@ func newManager(p *process, server *api.Server, sessions *sessionFactory) *clust
 			MemberAlive:    p.memberAlive,
 			ViewChanged:    p.membersChanged,
 			PolicyDeclared: func() bool { return p.session.Load().pusher.Declared() },
+			OwnPolicy:      func() string { return p.active.Load().OwnPolicy },
 			Reset:          p.nodeReset,
 		},
 	})

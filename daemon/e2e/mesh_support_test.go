@@ -61,15 +61,16 @@ type member struct {
 }
 
 type fleetOptions struct {
-	nodes  int    // default 3
-	apart  bool   // the mesh on the second switch
-	plain  bool   // no mesh at all
-	advert string // seconds; "1" (default) is version 2, a fraction version 3
-	expect int    // bootstrap_expect; default: nodes
-	ipvs   bool   // the daemons keep an IPVS table in memory
-	more   []lab.Iface
-	conf   func(n int, text string) string // n counts from 1
-	mesh   func(n int, text string) string
+	nodes    int    // default 3
+	apart    bool   // the mesh on the second switch
+	unfenced bool   // mesh.conf names the policy availability, for a test about that policy
+	plain    bool   // no mesh at all
+	advert   string // seconds; "1" (default) is version 2, a fraction version 3
+	expect   int    // bootstrap_expect; default: nodes
+	ipvs     bool   // the daemons keep an IPVS table in memory
+	more     []lab.Iface
+	conf     func(n int, text string) string // n counts from 1
+	mesh     func(n int, text string) string
 }
 
 // newFleet creates the hosts without starting a daemon.
@@ -145,6 +146,10 @@ func (f *fleet) meshAddr(n int) string {
 }
 
 func (f *fleet) meshConf(n int) string {
+	var fencing string
+	if f.opt.unfenced {
+		fencing = "    fencing {\n        policy availability\n    }\n"
+	}
 	return fmt.Sprintf(`mesh {
     cluster_name edge
     node_name n%d
@@ -153,8 +158,8 @@ func (f *fleet) meshConf(n int) string {
     bootstrap_expect %d
     data_dir /var/lib/keepmesh
     encrypt_key_file %s
-}
-`, n, f.meshAddr(n), f.meshAddr(1), f.meshAddr(2), f.meshAddr(3), f.opt.expect, gossipKey)
+%s}
+`, n, f.meshAddr(n), f.meshAddr(1), f.meshAddr(2), f.meshAddr(3), f.opt.expect, gossipKey, fencing)
 }
 
 // interval returns the advert interval.
@@ -245,6 +250,9 @@ func (f *fleet) settled(s *status.Status) bool {
 				return false
 			}
 		}
+	}
+	if s.DefaultFence.State == status.FencePending {
+		return false // or the policy would change in the middle of a test
 	}
 	return s.Quorum.Have && s.Quorum.Leader != "" && s.Quorum.Voters == f.opt.expect && both(s, running)
 }

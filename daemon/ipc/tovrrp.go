@@ -133,6 +133,8 @@ type SnapshotRequest struct {
 	// Prolong lists instances whose leases the voters should extend as far as they can. A later
 	// Snapshot shows the result.
 	Prolong []string `json:"Prolong,omitempty"`
+	// Rehearse pings the voters although no lease is in use. A later Snapshot has the result in Rehearsed.
+	Rehearse bool `json:"Rehearse,omitempty"`
 }
 
 // Faults lists the interfaces on which the gate does not work. It is sent whenever the list

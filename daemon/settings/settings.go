@@ -308,7 +308,8 @@ type Control struct {
 	LVS         LVS
 	Checker     config.Sched // checker_priority and related keywords
 	Mesh        *config.Mesh
-	OwnPolicy   string       // the fencing policy of mesh.conf; Mesh has that of the cluster
+	OwnPolicy   string // the fencing policy of mesh.conf; Mesh has that of the cluster
+	Policies    Policies
 	Fenced      bool         // some instance of this node needs a lease
 	Floating    []netip.Addr // the virtual addresses, if bind names an interface or a subnet
 	MeshFile    string       // the path of mesh.conf, whether it exists or not; empty if there is none
@@ -398,4 +399,10 @@ type FIFO struct {
 	VRRPOnly, LVSOnly bool // vrrp_notify_fifo and lvs_notify_fifo
 	User, Group       string
 	Script            *Command
+}
+
+// Policies says where a node's instances get their fencing policy from.
+type Policies struct {
+	HasUnnamed  bool // an instance follows the policy of the cluster
+	NamesQuorum bool // an instance needs a lease whatever that is
 }

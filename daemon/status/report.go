@@ -95,6 +95,7 @@ type Status struct {
 	Service        Service         `json:"service"` // the verdict on the worst instance
 	Quorum         Quorum          `json:"quorum"`
 	Voters         []Voter         `json:"voters,omitempty"` // on leases; empty if none is in use
+	DefaultFence   DefaultFence    `json:"default_fence,omitzero"`
 	Config         Config          `json:"config"`
 	Members        []Member        `json:"members"`
 	Instances      []Instance      `json:"instances"`

@@ -27,13 +27,14 @@ type Node struct {
 	Ordinary   string      `json:"ordinary,omitempty"` // why the vrrp process has no real-time scheduling
 	// Refused counts, by cause, the rejected packets that belong to no instance. RefusedAt is the
 	// time of the last one.
-	Refused   []ipc.Refusal       `json:"refused,omitempty"`
-	RefusedAt time.Time           `json:"refused_at,omitzero"`
-	Paths     []ipc.WirePath      `json:"paths,omitempty"`    // the paths of its peer link
-	Probes    []ipc.ProbePort     `json:"probes,omitempty"`   // its probe_listen ports
-	Networks  map[string][]string `json:"networks,omitempty"` // the prefixes of each interface, by its name
-	Alarms    []Alarm             `json:"alarms,omitempty"`   // the alarms that the node raises itself
-	Flaws     []Flaw              `json:"flaws,omitempty"`
+	Refused      []ipc.Refusal       `json:"refused,omitempty"`
+	RefusedAt    time.Time           `json:"refused_at,omitzero"`
+	Paths        []ipc.WirePath      `json:"paths,omitempty"`    // the paths of its peer link
+	Probes       []ipc.ProbePort     `json:"probes,omitempty"`   // its probe_listen ports
+	Networks     map[string][]string `json:"networks,omitempty"` // the prefixes of each interface, by its name
+	Alarms       []Alarm             `json:"alarms,omitempty"`   // the alarms that the node raises itself
+	Flaws        []Flaw              `json:"flaws,omitempty"`
+	DefaultFence DefaultFence        `json:"default_fence,omitzero"`
 	// StrictGateways are the instances whose traffic vrrp_strict drops, if the node forwards packets. Releases
 	// before capability 15 report none.
 	StrictGateways []string `json:"strict_gateways,omitempty"`

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -46,7 +47,7 @@ func (s *Status) hasVotesWithout(nodes []string) bool {
 	return running > len(s.Voters)/2
 }
 
-// RemovalWarning says what would stop being served, or lose its spare, if a node were removed from
+// RemovalWarning says what would stop being served, or lose its spare or its fencing, if a node were removed from
 // the cluster. It is empty if nothing would.
 func (s *Status) RemovalWarning(node string) string {
 	_, tolerance, hasLeases := s.Tolerance(node)
@@ -59,6 +60,20 @@ func (s *Status) RemovalWarning(node string) string {
 	if len(lost) > 0 {
 		return fmt.Sprintf("%s would stop being served without %s", labels(lost), node)
 	}
+	fenceEnd := s.fenceEndWarning(node)
+	if fenceEnd != "" && !s.DefaultFence.HasNamed { // the others become a plain pair
+		return fenceEnd
+	}
+	spare := s.spareWarning(node, backups)
+	if fenceEnd != "" && spare != "" {
+		return spare + ". Also, " + fenceEnd
+	}
+	return cmp.Or(spare, fenceEnd)
+}
+
+// spareWarning is the part of RemovalWarning about the instances that stay served. backups counts the remaining ones.
+func (s *Status) spareWarning(node string, backups func(*Instance) int) string {
+	_, tolerance, hasLeases := s.Tolerance(node)
 	standbys := s.rescuingStandbys(node)
 	needsEveryVote := func(i *Instance) bool {
 		return i.Service.State == Redundant && hasLeases && i.isLeased() && tolerance == 0

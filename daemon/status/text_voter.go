@@ -104,6 +104,9 @@ func (s *Status) Pending() (out []string) {
 	if reason := cmp.Or(s.Quorum.Settling, s.Quorum.Awaited); reason != "" && len(out) == 0 {
 		out = append(out, reason)
 	}
+	if s.DefaultFence.State == FencePending && len(out) == 0 {
+		out = append(out, "fencing is about to begin")
+	}
 	return out
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
@@ -21,6 +22,19 @@ func LeasedAddresses(c *config.Config, mesh *config.Mesh) map[netip.Addr]bool {
 		for _, a := range i.Addresses() {
 			out[a.Prefix.Addr()] = out[a.Prefix.Addr()] || t.policy(i) == config.PolicyQuorum
 		}
+	}
+	return out
+}
+
+// Policies returns where the instances of a configuration get their fencing policy from.
+func Policies(c *config.Config) (out settings.Policies) {
+	under := func(policy string) *translator {
+		return newTranslator(c, &config.Mesh{Fencing: config.MeshFencing{Policy: policy}}, &Machine{})
+	}
+	open, fenced := under(config.PolicyAvailability), under(config.PolicyQuorum)
+	for _, i := range c.Instances {
+		out.NamesQuorum = out.NamesQuorum || open.policy(i) == config.PolicyQuorum
+		out.HasUnnamed = out.HasUnnamed || open.policy(i) != fenced.policy(i)
 	}
 	return out
 }

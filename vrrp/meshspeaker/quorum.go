@@ -51,6 +51,7 @@ type Quorum struct {
 	vacancyCheckAt vrrp.Instant // see quorum_vacancy.go; 0: no lease seems free
 	lastHeartbeat  vrrp.Instant // when heartbeats were last sent; 0: they are off
 	lastPing       vrrp.Instant // when the voters were last pinged
+	rehearsalEnd   vrrp.Instant // see Rehearse
 	greetAt        vrrp.Instant // see quorum_greet.go; 0: no greeting is due
 	greetedAt      vrrp.Instant
 	replacedAt     vrrp.Instant // when another node last took over a lease of this one; 0: never

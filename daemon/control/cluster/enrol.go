@@ -302,10 +302,10 @@ func (f *meshFile) text(keyFile string) string {
 	if f.CA != "" {
 		fmt.Fprintf(&b, "    tls {\n        ca   %s\n        cert %s\n        key  %s\n    }\n", f.CA, f.Cert, f.Key)
 	}
-	// The default policy is left out, because a pushed fencing_policy may say otherwise.
 	var fencing string
-	if f.Policy == config.PolicyQuorum {
-		fencing += "        policy       quorum\n"
+	// An inviter before capability 16 sends availability unasked, which would keep the cluster from fencing.
+	if f.Policy == config.PolicyQuorum || (f.IsPolicyNamed && f.Policy != "") {
+		fencing += "        policy       " + f.Policy + "\n"
 	}
 	if f.OnLoss == "hold" {
 		fencing += "        on_mesh_loss hold\n"

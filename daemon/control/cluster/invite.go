@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -42,7 +43,27 @@ func (m *Member) invite(ctx context.Context, q client.Invite, by string) (client
 		return client.Invited{}, err
 	}
 	invited.Token = t.String()
+	invited.AddsThirdVote = m.addsThirdVote(ctx, x)
 	return invited, nil
+}
+
+// namedPolicy returns the fencing policy that this node's mesh.conf names, or "".
+func (m *Member) namedPolicy() string {
+	if !m.LatestConfig().NamesPolicy() {
+		return ""
+	}
+	return m.manager.hooks.OwnPolicy()
+}
+
+// addsThirdVote reports whether an invitation can give the cluster its third vote, and with it the fence.
+func (m *Member) addsThirdVote(ctx context.Context, x *invitation) bool {
+	if x.Role == string(config.Observer) || m.isLastOfPair(ctx) {
+		return false
+	}
+	f := m.proc.Status(ctx).DefaultFence
+	votes := max(f.Votes, 1) // a new cluster has not stored its first member yet
+	isDeclined := f.State == status.FenceDeclined || m.namedPolicy() == config.PolicyAvailability
+	return !isDeclined && votes < status.FencingVotes && votes+x.Uses >= status.FencingVotes
 }
 
 // isLastOfPair reports whether the cluster's only other node is a voter that is unreachable.
@@ -100,10 +121,11 @@ func (m *Member) handleJoin(ctx context.Context, request []byte) (any, error) {
 		return nil, err
 	}
 	fencing := m.LatestConfig().Fencing
+	fencing.Policy = m.namedPolicy() // in the new mesh.conf, a default would outlast the third vote
 	m.proc.Event(reasoncode.MemberInvited, "", n.Name+" was admitted by invitation "+n.ID)
 	return joinResponse{
 		Cluster: m.cfg.ClusterName, Keys: keys, Port: m.cfg.Port, Seeds: m.seeds(), Role: x.Role,
-		Policy: fencing.Policy, OnLoss: fencing.OnMeshLoss, Operator: m.cfg.TLS.CA != "", Size: m.statedSize(),
+		Policy: fencing.Policy, IsPolicyNamed: fencing.Policy != "", OnLoss: fencing.OnMeshLoss, Operator: m.cfg.TLS.CA != "", Size: m.statedSize(),
 	}, nil
 }
 

@@ -52,6 +52,8 @@ type Hooks struct {
 	ViewChanged func()
 	// PolicyDeclared reports whether this node has written its fencing policy to the store.
 	PolicyDeclared func() bool
+	// OwnPolicy returns the fencing policy of this node's mesh.conf, whatever the cluster has agreed on.
+	OwnPolicy func() string
 	// Reset is called after an operator has reset this node.
 	Reset func(context.Context)
 }

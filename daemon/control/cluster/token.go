@@ -161,6 +161,8 @@ type joinResponse struct {
 	Policy   string   `json:"policy"`
 	OnLoss   string   `json:"on_loss"`
 	Operator bool     `json:"operator"` // the certificates come from the operator's CA
+	// IsPolicyNamed means that Policy is from the inviter's mesh.conf. Before capability 16 it is the cluster's.
+	IsPolicyNamed bool `json:"policy_named,omitempty"`
 	// Size is the cluster's bootstrap_expect. It is 0 if no node has one, and before capability 11.
 	Size int `json:"size,omitempty"`
 	// Lost lists those of joinRequest.Addresses that would be lost. If there are any, the host is not

@@ -10,9 +10,6 @@ import (
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
-// minFencingVoters is how many voters a cluster needs so that a fenced address survives a failure.
-const minFencingVoters = 3
-
 // fencing reports whether leases rule out two holders of a router, or else how to achieve that. Both
 // results are zero if no node with the instance is reachable, because gossip lacks the policy. So they are
 // while a member serves whose lease is unknown.
@@ -33,16 +30,18 @@ func (r *router) fencing(in *Input) (isFenced bool, advice string) {
 		}
 	}
 	slices.Sort(unleased)
-	lacksVoters := max(in.Quorum.Voters, in.Quorum.Expected, len(in.Members)) < minFencingVoters
+	lacksVoters := max(in.Quorum.Voters, in.Quorum.Expected, len(in.Members)) < status.FencingVotes
 	switch {
 	case known == 0:
 		return false, ""
 	case in.Cluster == "":
-		return false, "Fencing needs a cluster of three nodes, and `fencing_policy quorum`"
-	case len(unleased) == known && lacksVoters:
-		return false, "To fence, join a third node or a witness, and add `fencing_policy quorum`"
+		return false, "Fencing needs a cluster of three nodes"
 	case len(unleased) == known:
-		return false, "To fence, add `fencing_policy quorum`"
+		return false, in.unfencedAdvice(lacksVoters)
+	case len(unleased) > 0 && in.fence.State == status.FencePending:
+		return false, fencePendingAdvice
+	case len(unleased) > 0 && in.fence.State == status.FenceActive:
+		return false, "To fence, give it the same policy and a priority below 255 on " + phrase.Listed(unleased)
 	case len(unleased) > 0:
 		return false, "To fence, add `fencing_policy quorum` on " + phrase.Listed(unleased)
 	case holdsUnleased:

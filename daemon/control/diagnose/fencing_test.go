@@ -26,6 +26,11 @@ func TestStatusSaysWhetherAndHowToFence(t *testing.T) {
 			}
 		}
 	}
+	unfenced := func(state status.FenceState, reason string) *site {
+		return withWitness().with(setPolicy("availability", "lb1", "lb2")).with(func(s *site) {
+			s.Self.DefaultFence = status.DefaultFence{State: state, Reason: reason, HasUnnamed: true}
+		})
+	}
 	addUnfenced := func(s *site) {
 		second := inst("MASTER", 150, "10.0.0.1")
 		second.Name, second.VRID = "VI_2", 52
@@ -35,12 +40,15 @@ func TestStatusSaysWhetherAndHowToFence(t *testing.T) {
 		site            *site
 		summary, advice string
 	}{
-		"quorum":              {withWitness(), ". Fenced. ", ""},
-		"a pair":              {pair(), ". Not fenced. ", "VI_1 is not fenced against split-brain. To fence, join a third node or a witness"},
-		"three votes":         {withWitness().with(setPolicy("availability", "lb1", "lb2")), ". Not fenced. ", "To fence, add `fencing_policy quorum`."},
-		"one node without it": {withWitness().with(setPolicy("availability", "lb2")), ". Not fenced. ", "`fencing_policy quorum` on lb2"},
-		"one of two":          {withWitness().with(addUnfenced), ". Partly fenced. ", "VI_2 is not fenced"},
-		"on_mesh_loss hold":   {withWitness().with(func(s *site) { s.inst("lb2").HoldsUnleased = true }), ". Not fenced. ", "remove `on_mesh_loss hold`"},
+		"quorum":                   {withWitness(), ". Fenced. ", ""},
+		"a pair":                   {pair(), ". Not fenced. ", "VI_1 is not fenced against split-brain. To fence, join a third node or a witness"},
+		"declined":                 {unfenced(status.FenceDeclined, "lb2"), ". Not fenced. ", "remove `policy availability` from the mesh.conf of lb2."},
+		"declined by the instance": {unfenced(status.FenceUnneeded, ""), ". Not fenced. ", "remove its `fencing_policy availability`."},
+		"about to begin":           {unfenced(status.FencePending, ""), ". Not fenced. ", "Fencing is about to begin."},
+		"held back":                {unfenced(status.FenceHeldBack, "it rains. Wait"), ". Not fenced. ", "does not fence by default, because it rains. Wait"},
+		"one node without it":      {withWitness().with(setPolicy("availability", "lb2")), ". Not fenced. ", "`fencing_policy quorum` on lb2"},
+		"one of two":               {withWitness().with(addUnfenced), ". Partly fenced. ", "VI_2 is not fenced"},
+		"on_mesh_loss hold":        {withWitness().with(func(s *site) { s.inst("lb2").HoldsUnleased = true }), ". Not fenced. ", "remove `on_mesh_loss hold`"},
 		"standalone": {withWitness().with(setPolicy("availability", "lb1")).with(func(s *site) {
 			s.Self.Alarms = []status.Alarm{status.NewAlarm(status.OfMesh, "on").Because(status.CauseStandalone)}
 		}), ". Not fenced. ", "when standalone mode ends on lb1"},
@@ -111,6 +119,20 @@ func TestUnreachableHolderMayStillHoldUnlessItIsFenced(t *testing.T) {
 	} {
 		if _, all := printed(c.site.Input); strings.Contains(all, "lb2 may still hold VI_1, which is not fenced") != c.warns {
 			t.Errorf("%s: want a warning: %t, got %s", name, c.warns, all)
+		}
+	}
+}
+
+// Only the leader knows the obstacles. Until it has found one, every node waits for the fence.
+func TestWaitIsOnlyForAFenceThatIsAboutToBegin(t *testing.T) {
+	for leader, waits := range map[status.FenceState]bool{status.FencePending: true, status.FenceHeldBack: false, status.FenceUnneeded: false} {
+		s := Assemble(withWitness().with(func(s *site) {
+			s.Self.DefaultFence = status.DefaultFence{State: status.FencePending, HasUnnamed: true}
+			s.Quorum.Leader = s.Others[0].Name
+			s.Others[0].DefaultFence = status.DefaultFence{State: leader, Reason: "it rains"}
+		}).Input)
+		if pending := s.Pending(); (len(pending) > 0) != waits {
+			t.Errorf("the leader reports %s, and status waits for %q", leader, pending)
 		}
 	}
 }

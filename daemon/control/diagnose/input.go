@@ -47,6 +47,7 @@ type Input struct {
 	Now       time.Time
 
 	nodesByMAC  map[string][]string                // see duplicateMACs
+	fence       status.DefaultFence                // see defaultFence
 	ballots     map[[2]*status.Node]*ballot        // see poll
 	groupTimers map[*status.Node]map[string]timers // see slowestTimers
 	addresses   func() map[netip.Addr]bool         // see ownAddresses

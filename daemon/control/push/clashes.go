@@ -18,9 +18,9 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// judgeClashes reports whether a push would give an address two holders, take a member's own, or end
-// all service.
-func (c *Pusher) judgeClashes(routers []effects.Router, opt *versions.Options) effects.Verdict {
+// judgeClashes reports whether a push would give an address two holders, take a member's own, end all
+// service, or not suit the default fence.
+func (c *Pusher) judgeClashes(ctx context.Context, routers []effects.Router, opt *versions.Options) effects.Verdict {
 	v := effects.Judge(routers)
 	v.Refusal = cmp.Or(effects.TakesOwn(routers, ownAddresses(c.set.View())), v.Refusal)
 	if !opt.AllowLoss {
@@ -28,6 +28,9 @@ func (c *Pusher) judgeClashes(routers []effects.Router, opt *versions.Options) e
 	}
 	if h, _ := c.Head(); h.Kept == 0 {
 		v.Refusal = cmp.Or(v.Refusal, splitByEdits(routers))
+	}
+	if v.Refusal == "" && !opt.Force {
+		v.Refusal = c.addedObstacle(ctx, routers)
 	}
 	return v
 }

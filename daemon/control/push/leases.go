@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/core/fencedefault"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -72,14 +73,28 @@ func isTracked(model *config.Config, script string) bool {
 		slices.ContainsFunc(model.SyncGroups, func(g *config.SyncGroup) bool { return slices.ContainsFunc(g.TrackScripts, isScript) })
 }
 
-// checkVoters returns an error unless every reachable node is ready for leases.
+// checkVoters returns an error unless every reachable node is ready for leases, and every router reaches a
+// majority on the peer link.
 func (c *Pusher) checkVoters(ctx context.Context) error {
 	for _, r := range c.reports(ctx, pollTime, c.present(nil), configOrder{Brief: true, Votes: true}) {
 		if r.NotVoting != "" {
 			return fmt.Errorf("%s is not ready for fencing_policy quorum, because %s", r.Node, r.NotVoting)
 		}
 	}
+	nodes := slices.DeleteFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.Status != mesh.Alive || len(n.Digest.Instances) == 0 })
+	for _, m := range c.fenceFacts(ctx, nodes, fenceQuery{Pings: true}) {
+		if lacksMajority := m.Voters > 0 && 2*len(m.Unanswered) >= m.Voters; lacksMajority {
+			return closedPortError{fencedefault.ClosedPort(&m)}
+		}
+	}
 	return nil
+}
+
+// closedPortError says that a router would get no lease, because its requests do not reach a majority.
+type closedPortError struct{ fencedefault.Obstacle }
+
+func (e closedPortError) Error() string {
+	return "fencing_policy quorum would end the service, because " + e.String()
 }
 
 // awaitVoters delays a push that turns on fencing_policy quorum until the voters can grant leases.

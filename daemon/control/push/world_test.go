@@ -25,6 +25,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/core/fencedefault"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -86,8 +87,9 @@ type node struct {
 	reloads      []uint64
 	refuses      string // the error with which a reload fails
 	mistakes     []string
-	fault        bool // its instance is in FAULT
-	isLinkDown   bool // its eth0 has no carrier
+	fault        bool     // its instance is in FAULT
+	unanswered   []string // the voters that do not reply to its pings
+	isLinkDown   bool     // its eth0 has no carrier
 	events       []string
 	alarms       map[string]status.Alarm
 	failing      []string
@@ -237,7 +239,13 @@ func (n *node) start() {
 		Pause:     func() bool { return true },
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
 		NotVoting: func() string { return "" },
-		Peer:      n.peer,
+		Paths:     func() (string, map[string][]netip.Addr) { return "eth0", nil },
+		PingVoters: func(_ context.Context, m *fencedefault.Member) {
+			n.w.mu.Lock()
+			defer n.w.mu.Unlock()
+			m.Voters, m.Port, m.Unanswered = len(n.w.nodes), 7947, n.unanswered
+		},
+		Peer: n.peer,
 		Unconfirmed: func(on bool) {
 			n.w.mu.Lock()
 			defer n.w.mu.Unlock()

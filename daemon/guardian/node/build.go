@@ -127,6 +127,7 @@ func (l *loader) buildControl(v *guardian.Version, in *input, c *config.Config) 
 	set.PIDFiles = []string{l.opt.PIDFile, l.opt.VRRPPIDFile, l.opt.ControlPIDFile}
 	set.MaskedDumps = l.opt.MaskedDumps
 	set.MeshFile, set.OwnPolicy = l.opt.MeshFile, in.ownPolicy
+	set.Policies = translate.Policies(c)
 	set.Fenced = slices.ContainsFunc(v.VRRP.Instances, (*settings.Instance).Leases)
 	set.LVS = settings.LVS{Wanted: translate.Balances(c), Off: l.opt.NoLVS, KeepOnStop: l.opt.KeepIPVS, KeepsConnections: v.VRRP.KeepsConnections}
 	set.ProcessBuffer = c.Global.ReceiveBuffer("process_monitor")

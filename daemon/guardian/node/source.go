@@ -211,7 +211,8 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	}
 	fault := fmt.Sprintf("%s cannot be used (%s)", l.opt.MeshFile, first(problems))
 	if missing && fence != nil {
-		fault = l.opt.MeshFile + " is missing, but this node is still a member of the cluster " + fence.ClusterName + "; restore the file"
+		fault = l.opt.MeshFile + " is missing, but this node is still a member of the cluster " + fence.ClusterName + "; restore the file. " +
+			"To end the cluster, first name the policy availability in it, and reload"
 	}
 	found := meshFinding{
 		missing: missing, valid: m != nil && config.Worst(problems) != config.Error,
@@ -253,7 +254,7 @@ func sameMesh(a, b *config.Mesh) bool {
 	if x.Fault == "" { // the mode is not a setting of the file
 		x.Standalone = y.Standalone
 	}
-	return reflect.DeepEqual(x, y)
+	return a.NamesPolicy() == b.NamesPolicy() && reflect.DeepEqual(x, y)
 }
 
 // reloadAgain asks the guardian for a reload, unless one is already pending.

@@ -1,0 +1,46 @@
+package status
+
+import "fmt"
+
+// FencingVotes is how many votes a cluster needs so that a fenced address survives a failure.
+const FencingVotes = 3
+
+// FenceState is the state of fencing by default. It is empty without a cluster, if mesh.conf names the policy
+// quorum, and before capability 16.
+type FenceState string
+
+// The values of FenceState.
+const (
+	FenceLacksVotes FenceState = "lacks_votes" // fewer than FencingVotes members may vote
+	FenceDeclined   FenceState = "declined"    // a mesh.conf names the policy availability
+	FenceUnneeded   FenceState = "unneeded"    // no instance would be fenced
+	FenceAwaitsPush FenceState = "awaits_push" // it is decided after the running push
+	FenceHeldBack   FenceState = "held_back"   // fencing would harm the cluster
+	FencePending    FenceState = "pending"     // it is about to begin
+	FenceActive     FenceState = "active"
+)
+
+// DefaultFence describes the fence that a cluster with three votes gets if no mesh.conf names a policy.
+type DefaultFence struct {
+	State FenceState `json:"state,omitempty"`
+	// Reason is the node that names availability for FenceDeclined, and the obstacle with its remedy for FenceHeldBack.
+	Reason string `json:"reason,omitempty"`
+	Votes  int    `json:"votes,omitempty"` // the members that may vote, including those that are down
+	// HasUnnamed means that an instance follows the cluster's policy, and HasNamed that one names quorum itself.
+	HasUnnamed bool `json:"has_unnamed,omitempty"`
+	HasNamed   bool `json:"has_named,omitempty"`
+}
+
+// fenceEndWarning says that the removal of a node would end the default fence of some addresses, or is empty.
+func (s *Status) fenceEndWarning(node string) string {
+	f := &s.DefaultFence
+	if f.State != FenceActive || !f.HasUnnamed || f.Votes > FencingVotes {
+		return ""
+	}
+	for _, m := range s.AllMembers() {
+		if m.Name == node && m.Role != RoleObserver {
+			return fmt.Sprintf("the cluster would no longer be fenced without %s, so a partition could give an address two holders", node)
+		}
+	}
+	return ""
+}
