@@ -18,6 +18,7 @@ const (
 	FenceHeldBack   FenceState = "held_back"   // fencing would harm the cluster
 	FencePending    FenceState = "pending"     // it is about to begin
 	FenceActive     FenceState = "active"
+	FenceEnding     FenceState = "ending" // this node has not recorded the end yet
 )
 
 // DefaultFence describes the fence that a cluster with three votes gets if no mesh.conf names a policy.

@@ -107,6 +107,9 @@ func (s *Status) Pending() (out []string) {
 	if s.DefaultFence.State == FencePending && len(out) == 0 {
 		out = append(out, "fencing is about to begin")
 	}
+	if s.DefaultFence.State == FenceEnding && len(out) == 0 {
+		out = append(out, "fencing is about to end")
+	}
 	return out
 }
 

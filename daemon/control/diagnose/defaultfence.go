@@ -21,6 +21,8 @@ func (in *Input) defaultFence() status.DefaultFence {
 			out.State, out.Reason = f.State, f.Reason
 		case out.State == status.FenceActive && f.State == status.FencePending: // it has not applied the policy yet
 			out.State = status.FencePending
+		case f.State == status.FenceEnding:
+			out.State = status.FenceEnding
 		}
 	}
 	if out.State == status.FencePending && !in.Quorum.Have {
@@ -38,6 +40,8 @@ func (in *Input) unfencedAdvice(lacksVoters bool) string {
 		return join + ", and remove `policy availability` from the mesh.conf of " + f.Reason
 	case f.State == status.FenceDeclined:
 		return "To fence, add `fencing_policy quorum`, or remove `policy availability` from the mesh.conf of " + f.Reason
+	case f.State == status.FenceEnding:
+		return "Fencing by default has just ended"
 	case f.State == status.FenceUnneeded, in.Self.Config.Policy == config.PolicyQuorum:
 		return "To fence, remove its `fencing_policy availability`"
 	case f.State == status.FenceHeldBack:

@@ -164,8 +164,13 @@ func (c *Pusher) DefaultFence() status.DefaultFence {
 	e := c.electorate()
 	out := status.DefaultFence{Votes: e.votes}
 	agreed, _ := c.set.Store.Get(policyKey)
-	switch isFenced := c.set.Text().Policy == config.PolicyQuorum; {
-	case isFenced && !e.namesQuorum:
+	text := c.set.Text()
+	isFenced := text.Policy == config.PolicyQuorum
+	isByDefault := isFenced && !e.namesQuorum && declaredPolicy(&text) != config.PolicyQuorum && len(e.members) > 0
+	switch {
+	case isByDefault && (!e.mayFence() || declaredPolicy(&text) == config.PolicyAvailability):
+		out.State = status.FenceEnding
+	case isByDefault:
 		out.State = status.FenceActive
 	case isFenced || len(e.members) == 0:
 	case len(e.declining) > 0:
