@@ -1,9 +1,11 @@
 package probe
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -29,6 +31,8 @@ type Pattern struct {
 	full                  *regexp2.Regexp
 	utf                   bool
 	looksBack, looksAhead bool // a match depends on what stands around it
+	// hasLineStart means that linear may wrongly match up to the end of data that ends with a newline.
+	hasLineStart bool
 }
 
 // matchLimit bounds what one search of a backtracking expression may cost.
@@ -37,7 +41,7 @@ const matchLimit = time.Second
 // harmless options change neither whether there is a match nor where it begins.
 var harmless = []string{
 	"ungreedy", "auto_callout", "dupnames", "never_ucp", "never_utf", "no_auto_possess", "no_dotstar_anchor",
-	"no_start_optimize", "never_backslash_c", "alt_verbnames", "alt_circumflex", "use_offset_limit", "no_auto_capture",
+	"no_start_optimize", "never_backslash_c", "alt_verbnames", "use_offset_limit", "no_auto_capture",
 }
 
 // Compile reads an expression, with regex_options in keepalived's words. The
@@ -47,7 +51,7 @@ func Compile(expr string, options []string) (*Pattern, error) {
 	caseless := false
 	known := map[string]*bool{
 		"caseless": &caseless, "dotall": &t.dotAll, "multiline": &t.multiline, "extended": &t.extended,
-		"dollar_endonly": &t.dollarEnd, "ucp": &t.unicode, "utf": &t.utf,
+		"dollar_endonly": &t.dollarEnd, "ucp": &t.unicode, "utf": &t.utf, "alt_circumflex": &t.altStart,
 	}
 	for _, o := range options {
 		if set := known[o]; set != nil {
@@ -71,7 +75,8 @@ func Compile(expr string, options []string) (*Pattern, error) {
 	if t.linear {
 		// What this engine cannot read, such as a repetition of more than 1000, is
 		// left to the other one.
-		p.linear, _ = regexp.Compile(out)
+		p.linear, _ = regexp.Compile(strings.ReplaceAll(out, lineStart, anyLineStart))
+		p.hasLineStart = strings.Contains(out, lineStart)
 	}
 	return p, nil
 }
@@ -148,7 +153,10 @@ func (s *scanner) search(final bool) {
 func (p *Pattern) find(data []byte, start int) (begin, end int, err error) {
 	if p.linear != nil && start == 0 {
 		begin, end = p.findLinear(data)
-		return begin, end, nil
+		isDoubtful := p.hasLineStart && end == len(data) && bytes.HasSuffix(data, []byte("\n"))
+		if !isDoubtful {
+			return begin, end, nil
+		}
 	}
 	runes, at := p.runes(data, start)
 	m, err := p.full.FindRunesMatchStartingAt(runes, at)

@@ -25,6 +25,7 @@ type translation struct {
 	multiline bool
 	extended  bool
 	dollarEnd bool
+	altStart  bool // with multiline, ^ also matches after a final newline
 	unicode   bool // classes such as \w are Unicode's
 	utf       bool
 
@@ -107,8 +108,7 @@ func (t *translation) next() error {
 	case '|':
 		t.put(-1, "|")
 	case '^':
-		t.looksBack = true
-		t.put(-1, phrase.Either(t.multiline, "(?m:^)", "^"))
+		t.circumflex()
 	case '$':
 		t.dollar()
 	case '.':
@@ -140,6 +140,25 @@ func (t *translation) next() error {
 func (t *translation) put(atom int, s string) {
 	t.atom = atom
 	t.out = append(t.out, s...)
+}
+
+const (
+	// anyLineStart also matches after a final newline.
+	anyLineStart = "(?m:^)"
+	// lineStart does not, as in PCRE2. Only the backtracking engine can read it.
+	lineStart = `(?:\A|(?m:^)(?!\z))`
+)
+
+func (t *translation) circumflex() {
+	t.looksBack = true
+	switch {
+	case !t.multiline:
+		t.put(-1, "^")
+	case t.altStart:
+		t.put(-1, anyLineStart)
+	default:
+		t.put(-1, lineStart)
+	}
 }
 
 func (t *translation) dollar() {
