@@ -194,8 +194,8 @@ func answersTCP(ctx context.Context, to netip.AddrPort) bool {
 
 func writeProbeResults(w io.Writer, answered, silent []string) {
 	if len(answered) > 0 {
-		fmt.Fprintf(w, "error: TCP to %s is answered today, but keepmesh would drop all that traffic because of vrrp_strict; "+
-			"remove vrrp_strict and strict_mode on all hosts, or add no_accept to an instance that is only a gateway\n", phrase.Abridged(answered))
+		fmt.Fprintf(w, "error: TCP to %s is answered today, but keepmesh would drop all that traffic because of vrrp_strict, unless the holder forwards it. "+
+			"On a gateway, also one that forwards the address by NAT, add no_accept to the instance; otherwise remove vrrp_strict and strict_mode on all hosts\n", phrase.Abridged(answered))
 	}
 	if len(silent) > 0 {
 		fmt.Fprintf(w, "warning: could not tell whether clients reach %s today. keepmesh will drop all that traffic because of vrrp_strict, "+
