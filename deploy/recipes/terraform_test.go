@@ -76,7 +76,9 @@ func TestTerraformModule(t *testing.T) {
 	a.operate("dpkg --extract " + os.Getenv(packageVariable) + " package; ln -s $(find package -type f -path '*bin/keepmesh') keepmesh")
 	a.operate(lineWith("keys generate"))
 	a.configure(block, a.images[0], "first.deb")
-	a.operate("tofu init -plugin-dir " + a.tofu + "/plugins; tofu apply -auto-approve")
+	// conda-forge files the provider under Terraform's registry, but OpenTofu looks under its own.
+	a.operate("mkdir plugins; cp -as " + a.tofu + "/plugins/registry.terraform.io plugins/registry.opentofu.org")
+	a.operate("tofu init -plugin-dir plugins; tofu apply -auto-approve")
 	a.planIsEmpty()
 
 	machines, _ := a.describe()

@@ -25,7 +25,7 @@ variable "subnet_ids" {
 }
 
 variable "route_table_ids" {
-  description = "The clients' route tables. Add new ones at the end, and push the new cloud_address line."
+  description = "The clients' route tables. They must have no inline routes, or the next apply deletes the module's route. Add new ones at the end, and push the new cloud_address line."
   type        = list(string)
 
   validation {
