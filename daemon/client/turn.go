@@ -66,8 +66,18 @@ var ErrNoTurns = errors.New("the daemon's release takes no turns")
 // ErrConflict matches the error of a request that the present state of the cluster forbids.
 var ErrConflict = errors.New("refused in the present state")
 
+// ErrTimeout matches the error of a request that failed because a node or one of its processes did not reply
+// to the daemon in time.
+var ErrTimeout = errors.New("a node did not reply in time")
+
 func (e refusedError) Is(target error) bool {
-	return target == ErrConflict && e.status == http.StatusConflict
+	switch e.status {
+	case http.StatusConflict:
+		return target == ErrConflict
+	case http.StatusRequestTimeout, http.StatusGatewayTimeout:
+		return target == ErrTimeout
+	}
+	return false
 }
 
 // ReserveTurn waits for the turn ahead of a request, for a caller that has checks of its own to make. The

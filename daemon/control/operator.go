@@ -7,6 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/tracking"
 	"github.com/keepmesh/keepmesh/daemon/control/operator"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -22,11 +23,13 @@ type operatorService struct {
 }
 
 func newOperator(
-	p *process, manager *cluster.Manager, clouds *cloud.Service, lans *lanService, lvs *director.Service, maintenance *operator.MaintenanceFlag,
+	p *process, manager *cluster.Manager, clouds *cloud.Service, lans *lanService, lvs *director.Service,
+	trackers *tracking.Service, maintenance *operator.MaintenanceFlag,
 ) *operatorService {
 	return &operatorService{p: p, manager: manager, clouds: clouds, Operator: operator.New(hostAdapter{p}, operator.Settings{
 		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give, Force: clouds.Force,
 		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: manager.PeerName, IsRemoved: manager.HasLeft, Maintenance: maintenance,
+		WithScripts:     trackers.WithScripts,
 		EndStartupDelay: func() { p.jobs <- func() { p.sendVRRP(&ipc.Message{EndStartupDelay: &ipc.EndStartupDelay{}}) } },
 		Fail:            func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}
@@ -54,6 +57,7 @@ func (s *operatorService) apply(o *host.Offer) {
 
 func (s *operatorService) report(n *status.Node) {
 	n.Maintenance, n.Holds = s.Now()
+	n.Regressions = s.Regressions(n)
 	n.Alarms = append(n.Alarms, s.DeferredNotes()...)
 	if text := s.Unsaved(); text != "" { // the disk has an alarm of its own
 		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfStore, text).As(status.Advice))

@@ -1,10 +1,12 @@
 package failover
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
@@ -72,6 +74,76 @@ func TestCheckReboot(t *testing.T) {
 		err := CheckReboot(s, c.node)
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
+		}
+	}
+}
+
+func TestBadUpdateStopsAtTheFirstHost(t *testing.T) {
+	const web, disk = "script:web", "script:disk"
+	type change func(*status.Status)
+	// withTerm changes VI_3 on some nodes.
+	withTerm := func(term ipc.Term, nodes ...string) change {
+		return func(s *status.Status) {
+			i := &s.Instances[2]
+			for _, node := range nodes {
+				state, terms := &i.State, &i.Terms
+				if at := slices.IndexFunc(i.Peers, func(p status.Peer) bool { return p.Node == node }); at >= 0 {
+					state, terms = &i.Peers[at].State, &i.Peers[at].Terms
+				}
+				*terms = append(*terms, term)
+				if !term.Fault {
+					continue
+				}
+				*state = "FAULT"
+				if node == i.Owner {
+					i.Held, i.Owner = status.ByNobody, ""
+				}
+			}
+		}
+	}
+	fails := func(tracker string, nodes ...string) change {
+		return withTerm(ipc.Term{Tracker: tracker, State: ipc.TrackerDown, Fault: true}, nodes...)
+	}
+	regressed := func(tracker string, nodes ...string) change {
+		return func(s *status.Status) {
+			for _, node := range nodes {
+				s.Regressions = append(s.Regressions, status.Regression{Node: node, Tracker: tracker, Instances: []string{s.Instances[2].NameOn(node)}})
+			}
+		}
+	}
+	renamed := func(s *status.Status) { s.Instances[2].Peers[1].LocalName = "other" }
+	pending := ipc.Term{Tracker: web, State: ipc.TrackerUnknown, Fault: true}
+	weighted := ipc.Term{Tracker: disk, State: ipc.TrackerDown, Amount: -10}
+	all := []string{"lb1", "lb2", "lb3"}
+	for _, c := range []struct {
+		name    string
+		changes []change
+		waiting string // lb4 is a witness
+	}{
+		{"an older failure", []change{fails(web, "lb2")}, ""},
+		{"a broken host", []change{fails(web, "lb2"), regressed(web, "lb2")}, "lb1 lb3 lb4"},
+		{"another name for the instance", []change{renamed, fails(web, "lb2"), regressed(web, "lb2")}, "lb1 lb3 lb4"},
+		{"no result yet", []change{withTerm(pending, "lb2"), regressed(web, "lb2")}, "lb1 lb3 lb4"},
+		{"it fails here too", []change{fails(web, "lb2", "lb3"), regressed(web, "lb2")}, "lb1 lb4"},
+		{"two broken hosts", []change{fails(web, "lb2"), regressed(web, "lb2"), withTerm(weighted, "lb3"), regressed(disk, "lb3")}, "lb1 lb4"},
+		{"dead everywhere", []change{fails(web, all...), regressed(web, all...)}, ""},
+		{"dead for different reasons", []change{fails(disk, "lb1", "lb3"), fails(web, "lb2"), regressed(web, "lb2")}, ""},
+		{"no result anywhere", []change{withTerm(pending, all...)}, "lb1 lb2 lb3"},
+		{"a weight fails everywhere", []change{withTerm(weighted, all...), regressed(disk, all...)}, ""},
+		{"that excuses nobody", []change{withTerm(weighted, all...), regressed(disk, all...), fails(web, "lb2"), regressed(web, "lb2")}, "lb1 lb3 lb4"},
+	} {
+		s := rebootable()
+		for _, change := range c.changes {
+			change(s)
+		}
+		var waiting []string
+		for _, m := range s.Members {
+			if CheckReboot(s, m.Name) != nil {
+				waiting = append(waiting, m.Name)
+			}
+		}
+		if got := strings.Join(waiting, " "); got != c.waiting {
+			t.Errorf("%s: %q wait, want %q", c.name, got, c.waiting)
 		}
 	}
 }

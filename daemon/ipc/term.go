@@ -76,6 +76,12 @@ func (t *Term) contribution() *vrrp.Contribution {
 // Fails is [vrrp.Contribution.Fails].
 func (t *Term) Fails() bool { return t.contribution().Fails() }
 
+// IsFailing reports whether the tracker has a result, and that causes FAULT or lowers the priority. Unlike
+// Fails, it also covers the value of a tracked file.
+func (t *Term) IsFailing() bool {
+	return t.State != TrackerUnknown && (t.Fault || t.Fails() || t.Failure() != "")
+}
+
 // Failure is [vrrp.Contribution.Failure].
 func (t *Term) Failure() string { return t.contribution().Failure() }
 

@@ -113,6 +113,8 @@ type Status struct {
 	Hears     []Hearing      `json:"hears"`            // who hears whom, by path and direction
 	// Checks has the result of each tracked script, process and file on each node.
 	Checks []CheckResult `json:"checks,omitempty"`
+	// Regressions are the checks that have broken on a node since its last maintenance began.
+	Regressions []Regression `json:"regressions,omitempty"`
 	// Absent names the nodes that belong to the cluster but are missing from Members, because gossip
 	// has forgotten them.
 	Absent []string `json:"absent,omitempty"`
@@ -138,6 +140,14 @@ type Maintenance struct {
 	Strict bool      `json:"strict,omitempty"` // the node holds nothing even if it is the last one
 	// the node's addresses whose real servers were drained as well
 	Drained []string `json:"drained,omitempty"`
+}
+
+// Regression is a tracked check that passed on a node when its last maintenance began, and now fails there
+// or has no result. It is never primary_only.
+type Regression struct {
+	Node      string   `json:"node"`
+	Tracker   string   `json:"tracker"`   // the check's kind and name, as in "script:chk_web"
+	Instances []string `json:"instances"` // the affected instances, as that node names them
 }
 
 // Hold keeps an instance on the node to which an operator moved it, by adding Amount to its

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// collectMaintenance gathers the nodes' maintenance and holds, in local time.
+// collectMaintenance gathers the nodes' maintenance, regressions and holds, in local time.
 func collectMaintenance(s *status.Status, in *Input) {
 	s.Maintenance, s.Holds = []status.Maintenance{}, []status.Hold{}
 	for _, n := range append([]status.Node{in.Self}, in.Others...) {
@@ -19,6 +19,7 @@ func collectMaintenance(s *status.Status, in *Input) {
 			x.Node, x.Since, x.Until = n.Name, here(m.Since), here(m.Until)
 			s.Maintenance = append(s.Maintenance, x)
 		}
+		s.Regressions = append(s.Regressions, n.Regressions...)
 		for _, h := range n.Holds {
 			h.Node, h.Since, h.Until = n.Name, here(h.Since), here(h.Until)
 			s.Holds = append(s.Holds, h)

@@ -189,11 +189,11 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 	}
 	first := o.watchSuccessors(ctx, watched)
 	if err := o.apply(ctx, resign); err != nil {
-		return nil, err
+		return nil, vrrpTimeoutError{err}
 	}
 	after, err := o.host.Snapshot(ctx)
 	if err != nil {
-		return nil, err
+		return nil, vrrpTimeoutError{err}
 	}
 	out := []client.HandedOver{}
 	for _, name := range order.Instances {
@@ -232,3 +232,8 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 	}
 	return out, nil
 }
+
+// vrrpTimeoutError means that this node's vrrp process has not replied in time.
+type vrrpTimeoutError struct{ error }
+
+func (e vrrpTimeoutError) Unwrap() error { return e.error }
