@@ -14,9 +14,19 @@
       ansible.builtin.package:
         name: '*'
         state: latest
+        update_cache: true
 
     - name: Reboot
       ansible.builtin.reboot:
+
+    - name: Wait until the services have started
+      ansible.builtin.command: systemctl is-system-running
+      register: system
+      until: system.stdout in ['running', 'degraded']
+      failed_when: system.stdout not in ['running', 'degraded']
+      changed_when: false
+      retries: 300
+      delay: 2
 
     - name: End maintenance, once the daemon has started
       ansible.builtin.command: keepmesh maintenance off --run-dir {{ run_dir }}

@@ -28,16 +28,14 @@ var patchedSites = map[string]func(*testing.T) *site{
 	},
 }
 
-// startPatching starts the script of maintenance.md on all hosts. They have no network, so apt-get only
-// leaves a mark. The script's exit code goes to /root/result, unless the host reboots first.
+// startPatching starts the script of maintenance.md on all hosts. The script's exit code goes to /root/result, unless the host reboots first.
 func (s *site) startPatching(wait string) {
 	s.t.Helper()
 	p := s.open("maintenance.md")
 	p.only()
 	for _, name := range s.nodes {
 		s.write(name, "/root/patch", strings.Replace(p.block("sh"), "--wait 1h", "--wait "+wait, 1))
-		s.write(name, "/usr/local/bin/apt-get", "#!/bin/sh\ntouch /root/patched\n")
-		s.run(name, "rm -f patched result")
+		s.run(name, "rm -f result")
 	}
 	for _, name := range s.nodes {
 		s.run(name, "systemd-run sh -c '/root/patch >/root/output 2>&1; echo $? >/root/result'")
@@ -94,31 +92,63 @@ func (s *site) awaitEndOfMaintenance() {
 	s.await("lb1", "keepmesh status --wait 1m", "Served and redundant")
 }
 
+// patchAll runs the script until all hosts have rebooted with a version of the kernel.
+func (s *site) patchAll(version int) {
+	s.t.Helper()
+	s.publishKernel(version, "")
+	s.startPatching("1h")
+	for range s.nodes {
+		s.bootAgain(s.awaitShutdown())
+	}
+	s.awaitEndOfMaintenance()
+	for _, name := range s.nodes {
+		s.hasKernel(name, version)
+		s.run(name, "! systemctl is-enabled end-maintenance")
+	}
+}
+
+// othersGiveUp checks that the script fails on all hosts but one, names that host, and has changed nothing.
+func (s *site) othersGiveUp(culprit, reason string, version int) {
+	s.t.Helper()
+	for _, name := range slices.DeleteFunc(slices.Clone(s.nodes), func(name string) bool { return name == culprit }) {
+		s.await(name, "cat result", "1")
+		s.run(name, fmt.Sprintf("! keepmesh maintenance && tail -1 output | grep '%s' | grep %s", reason, culprit))
+		s.hasKernel(name, version)
+	}
+}
+
 func TestPatchAllHostsAtOnce(t *testing.T) {
 	for name, build := range patchedSites {
 		t.Run(name, func(t *testing.T) {
 			s := build(t)
 			s.run("lb1", "keepmesh status --wait 1m")
+			s.installKernel()
 			s.losesLittle(func() {
-				s.startPatching("1h")
-				for range s.nodes {
-					s.bootAgain(s.awaitShutdown())
-				}
-				s.awaitEndOfMaintenance()
-				for _, name := range s.nodes {
-					s.run(name, "test -e patched && ! systemctl is-enabled end-maintenance")
-				}
+				s.patchAll(2)
+				s.patchAll(3)
+				s.publishKernel(4, "")
 				s.startPatching("20s")
 				lost := s.awaitShutdown()
-				for _, name := range slices.DeleteFunc(slices.Clone(s.nodes), func(name string) bool { return name == lost }) {
-					s.await(name, "cat result", "1")
-					s.run(name, "test ! -e patched && ! keepmesh maintenance && tail -1 output | grep "+lost)
-				}
+				s.othersGiveUp(lost, "is down", 3)
 				s.bootAgain(lost)
 				s.awaitEndOfMaintenance()
 			})
 		})
 	}
+}
+
+func TestBadUpdateStopsAtTheFirstHost(t *testing.T) {
+	s := tutorialSite(t, true)
+	s.run("lb1", "keepmesh status --wait 1m")
+	s.installKernel()
+	s.losesLittle(func() {
+		s.publishKernel(2, "no_such_directive;")
+		s.startPatching("60s")
+		broken := s.awaitShutdown()
+		s.bootAgain(broken)
+		s.othersGiveUp(broken, "check chk_web does not pass", 1)
+		s.patchAll(3)
+	})
 }
 
 func TestAnsiblePatchesInTurn(t *testing.T) {
@@ -127,6 +157,8 @@ func TestAnsiblePatchesInTurn(t *testing.T) {
 	for _, name := range s.nodes {
 		s.run(name, "systemctl start dbus.socket dbus") // shutdown needs it, and these minimal hosts do not start it
 	}
+	s.installKernel()
+	s.publishKernel(2, "")
 	dir := t.TempDir()
 	s.writeSSH(dir)
 	play := s.ansible(dir, "patch.yml")
@@ -143,4 +175,7 @@ func TestAnsiblePatchesInTurn(t *testing.T) {
 		s.must(play.Wait())
 		s.awaitEndOfMaintenance()
 	})
+	for _, name := range s.nodes {
+		s.hasKernel(name, 2)
+	}
 }
