@@ -42,3 +42,37 @@ func TestAddressFollowsThePrimary(t *testing.T) {
 	role(3, "replica")
 	alarm("no node is the primary")
 }
+
+// A database has an address for writers and one for readers. A switchover changes the result of both checks
+// and delays no reboot, but a replica that is broken after its maintenance does.
+func TestDatabaseIsPatchedInTurn(t *testing.T) {
+	t.Parallel()
+	const readerVIP, script, enter = "10.7.0.102", "/etc/keepalived/is", "maintenance on --wait 20s"
+	check := func(role, keyword string) string {
+		return "vrrp_script " + role + " {\n script \"" + script + " " + role + "\"\n interval 0.5\n timeout 5\n " + keyword + "\n}\n"
+	}
+	text := check("primary", "primary_only") + check("replica", "") + pushText("track_script {\n primary\n }") +
+		strings.NewReplacer(fleetName, "RO", "virtual_router_id 51", "virtual_router_id 52", fleetVIP, readerVIP).Replace(pushText("track_script {\n replica\n }"))
+	f := newFleet(t, fleetOptions{conf: func(int, string) string { return text }})
+	n1, n2, n3 := f.node(1), f.node(2), f.node(3)
+	role := func(m *member, word string) { f.write(m.Host, "/etc/role", 0o644, word+"\n") }
+	for n, word := range []string{"primary", "replica", "replica"} {
+		f.write(f.nodes[n].Host, script, 0o755, "#!/bin/sh\ngrep -q $1 /etc/role\n")
+		role(f.nodes[n], word)
+	}
+	f.startAll()
+	f.holds(fleetVIP, "n1")
+	f.holds(readerVIP, "n2")
+	f.exits(n2, enter, 0)
+	f.exits(n2, "maintenance off", 0)
+	role(n1, "replica")
+	role(n2, "primary")
+	f.holds(fleetVIP, "n2")
+	f.holds(readerVIP, "n1")
+	f.exits(n1, enter, 0)
+	role(n1, "broken")
+	f.cluster(n3, "report the broken check", func(s *status.Status) bool { return len(s.Regressions) > 0 })
+	f.exits(n1, "maintenance off", 0)
+	f.exits(n3, "maintenance on --wait 1s", 1, "check replica does not pass on n1")
+	f.exits(n1, enter, 0)
+}
