@@ -72,6 +72,9 @@ func (p *process) loop(fromGuardian, fromVRRP <-chan received, signals <-chan os
 				}
 				return p.stop()
 			}
+			if r.msg.NotStopping != nil {
+				return p.stop()
+			}
 			if r.msg.Stopping != nil {
 				signals, signalDeadline = nil, nil // the guardian orders the stop
 			}
@@ -93,7 +96,7 @@ func (p *process) loop(fromGuardian, fromVRRP <-chan received, signals <-chan os
 			ticks++
 			p.tick(ticks)
 		case <-signals:
-			signals, signalDeadline = nil, time.After(p.signalGracePeriod())
+			signals, signalDeadline = nil, time.After(p.reportSignal())
 		case <-signalDeadline:
 			return p.stop()
 		}
@@ -114,14 +117,18 @@ func (p *process) tick(n int) {
 // largeClusterTicks is the number of seconds between routine snapshots in a large cluster.
 const largeClusterTicks = 5
 
-// signalGracePeriod returns how long the process waits for the guardian after a signal. A signal to all
-// three processes means that the daemon should stop, and the guardian does that in order.
-func (p *process) signalGracePeriod() time.Duration {
-	if p.cluster.Member() != nil {
-		return ipc.StoppingPatience
+// reportSignal handles SIGTERM, and returns how long to wait for the guardian. A signal to all three
+// processes means that the daemon should stop, and the guardian does that in order.
+func (p *process) reportSignal() time.Duration {
+	if !p.mayVote() {
+		return time.Second
 	}
-	return time.Second
+	p.sendGuardian(&ipc.Message{Signalled: &ipc.Signalled{}})
+	return ipc.StoppingPatience
 }
+
+// mayVote reports whether this node is in a cluster, or about to be.
+func (p *process) mayVote() bool { return p.cluster.IsStarting() || p.cluster.Member() != nil }
 
 func (p *process) handleGuardian(r received) {
 	for s := range xslices.Refs(p.services) {

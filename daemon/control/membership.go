@@ -94,16 +94,15 @@ func (s *membershipService) fromGuardian(m *ipc.Message) {
 	reply := func() {
 		s.p.sendGuardian(&ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: s.isLastHolder(), IsUnserved: s.isUnserved()}})
 	}
-	member := s.manager.Member()
-	if !member.HasVoteToHandOn() {
+	if !s.manager.MayHaveVoteToHandOn() {
 		reply()
 		return
 	}
 	s.p.sendGuardian(&ipc.Message{StopDelayed: &ipc.StopDelayed{}})
 	go func() {
-		ctx, cancel := context.WithTimeout(member.Context(), ipc.MaxVoteHandover)
+		ctx, cancel := context.WithTimeout(s.p.ctx, ipc.MaxVoteHandover)
 		defer cancel()
-		member.HandOnVote(ctx)
+		s.manager.HandOnVote(ctx)
 		select {
 		case s.p.jobs <- reply:
 		case <-s.p.ctx.Done():

@@ -84,6 +84,8 @@ type Guardian struct {
 	restartID    uint64            // of the plan to carry out when the loop is idle; 0: none
 	voteHandedOn *ipc.VoteHandedOn // the reply to Stopping; nil until it arrives
 	awaitsVote   bool              // the control process has announced that voteHandedOn takes a while
+	silentFor    time.Duration     // how long the stop has waited in vain for a late reply to Stopping
+	signalled    chan fromChild    // the messages Signalled, after signalSpread
 	startsAgain  bool              // the daemon is stopping for a restart that is not seamless
 	predecessors *predecessors     // nil unless this guardian has taken over running children
 	// restartProblems lists what has gone wrong in the restart that began this guardian.
@@ -98,6 +100,7 @@ func Run(opt Options) error {
 	defer forget()
 	// Generations start at 1, because a new process has generation 0.
 	g := &Guardian{opt: opt, log: opt.Log, messages: make(chan fromChild, 16), respawn: make(chan *child, 2), tried: make(chan *restartPlan), gen: 1, lastGen: 1}
+	g.signalled = make(chan fromChild, 2)
 	defer g.subnets.stop()
 	err := g.run(told)
 	if errors.Is(err, errStopAndStart) {
@@ -326,6 +329,8 @@ func (g *Guardian) loop(told context.Context, signals chan os.Signal) error {
 			}
 		case c := <-g.respawn:
 			g.startAgain(c)
+		case m := <-g.signalled:
+			g.replyToSignalled(m)
 		}
 	}
 }
@@ -366,6 +371,8 @@ func (g *Guardian) handle(m fromChild) error {
 	case m.msg.Reload != nil:
 		g.requests = append(g.requests, m.msg.Reload.ID)
 		g.reload()
+	case m.msg.Signalled != nil:
+		time.AfterFunc(signalSpread, func() { g.signalled <- m })
 	case m.msg.Verdict != nil:
 		g.showVerdict(m.msg.Verdict.Text)
 	case m.msg.RestartTrial != nil:

@@ -120,6 +120,17 @@ func (g *Guardian) bringUpScripts() {
 	}
 }
 
+// signalSpread is how long after a child's SIGTERM the guardian may still get its own. It counts from the
+// child's message, so the time in which the guardian did not run is not part of it.
+const signalSpread = 500 * time.Millisecond
+
+// replyToSignalled lets a child exit that alone has received SIGTERM.
+func (g *Guardian) replyToSignalled(m fromChild) {
+	if !g.wasTold() && m.life == m.child.life && m.child.running() {
+		m.child.send(&ipc.Message{NotStopping: &ipc.NotStopping{}}, nil)
+	}
+}
+
 // voteReplyTime is how long the addresses wait for the control process to say whether it has a vote to
 // hand on.
 const voteReplyTime = time.Second
@@ -145,7 +156,11 @@ func (g *Guardian) handOnAddressesAndVote() {
 		return
 	}
 	g.vrrp.send(&ipc.Message{Resign: &ipc.Resign{}}, nil)
-	g.listenWhile(ipc.StoppingPatience-voteReplyTime, awaitsReply)
+	const lateReplyTime = ipc.StoppingPatience - voteReplyTime
+	g.listenWhile(lateReplyTime, awaitsReply)
+	if awaitsReply() {
+		g.silentFor = lateReplyTime
+	}
 	if g.awaitsVote {
 		g.listenWhile(ipc.MaxVoteHandover+prepareTime, needsVote)
 	}
@@ -208,7 +223,7 @@ func takenAway(before, after *Version) (names []string) {
 func (g *Guardian) end(c *child, limit time.Duration) bool {
 	isUnserved := g.voteHandedOn != nil && g.voteHandedOn.IsUnserved
 	c.send(&ipc.Message{Stop: &ipc.Stop{Followed: !g.wasTold(), Restarts: g.startsAgain, IsUnserved: isUnserved}}, nil)
-	if g.awaitEnd(c, limit) {
+	if !g.staysSilent(c, limit) && g.awaitEnd(c, limit) {
 		return c.cause == nil
 	}
 	g.log.Warn("process does not stop, killing it", "process", c.role, "pid", c.pid())
@@ -217,6 +232,17 @@ func (g *Guardian) end(c *child, limit time.Duration) bool {
 		g.purge("although the vrrp process cannot be killed", !g.wasTold(), nothing)
 	}
 	return true
+}
+
+// staysSilent reports whether c is a control process that has not replied to Stopping, and does not within
+// the limit either. The earlier wait counts towards that limit, so a hung process delays the stop only once.
+func (g *Guardian) staysSilent(c *child, limit time.Duration) bool {
+	if c != g.control || g.silentFor == 0 {
+		return false
+	}
+	isSilent := func() bool { return c.running() && g.voteHandedOn == nil && !g.awaitsVote }
+	g.listenWhile(limit-g.silentFor, isSilent)
+	return isSilent()
 }
 
 // bringUp starts a child if it is down, and waits until it has applied its configuration.
@@ -271,6 +297,9 @@ func (g *Guardian) hear(m fromChild) error {
 	case m.msg == nil:
 		if m.child == g.vrrp && m.err != nil {
 			g.purge("after the vrrp process died", !g.wasTold(), nothing)
+		}
+		if m.child == g.control {
+			g.silentFor = 0 // its successor is not sent Stopping
 		}
 		m.child.cause = m.err
 		m.child.ended()

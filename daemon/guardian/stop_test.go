@@ -179,3 +179,57 @@ func TestStopWaitsForALateReplyAboutTheVote(t *testing.T) {
 		})
 	}
 }
+
+// The wait for the reply to Stopping is part of the time that a hung control process gets to exit.
+func TestHungControlProcessDelaysTheStopOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		repliesAt time.Duration
+		want      time.Duration // until it is killed
+	}{
+		"hung":         {time.Hour, voteReplyTime + 8*time.Second},
+		"replies late": {6 * time.Second, 6*time.Second + 8*time.Second},
+	} {
+		g := talking(t, func(string, *ipc.Message) []ipc.Message { return nil })
+		g.control.cmd.Process = &os.Process{} // Kill has no effect
+		synctest.Test(t, func(t *testing.T) {
+			told := make(chan struct{})
+			close(told)
+			g.told, g.messages = told, make(chan fromChild, 1)
+			g.version.Control.Mesh, g.version.Control.Clouds = &config.Mesh{}, nil
+			reply := fromChild{child: g.control, msg: &ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}}}
+			defer time.AfterFunc(c.repliesAt, func() { g.messages <- reply }).Stop()
+			began := time.Now()
+			g.handOnAddressesAndVote()
+			g.end(g.control, 8*time.Second)
+			if took := time.Since(began) - prepareTime; took != c.want {
+				t.Errorf("%s: killed after %s, want %s", name, took, c.want)
+			}
+		})
+	}
+}
+
+// A child that alone has received SIGTERM need not wait for a stop of the whole daemon.
+func TestSignalledChildLearnsWhetherTheDaemonStops(t *testing.T) {
+	for _, isTold := range []bool{false, true} {
+		received := make(chan *ipc.Message, 2)
+		g := talking(t, func(_ string, m *ipc.Message) []ipc.Message {
+			received <- m
+			return nil
+		})
+		synctest.Test(t, func(t *testing.T) {
+			told := make(chan struct{})
+			g.told, g.signalled = told, make(chan fromChild)
+			if isTold {
+				time.AfterFunc(signalSpread/2, func() { close(told) })
+			}
+			if err := g.handle(fromChild{child: g.vrrp, msg: &ipc.Message{Signalled: &ipc.Signalled{}}}); err != nil {
+				t.Fatal(err)
+			}
+			g.replyToSignalled(<-g.signalled)
+		})
+		g.vrrp.send(&ipc.Message{Stopping: &ipc.Stopping{}}, nil)
+		if first := <-received; (first.NotStopping == nil) != isTold {
+			t.Errorf("signal to the guardian %t: the child got %+v", isTold, first)
+		}
+	}
+}

@@ -62,9 +62,16 @@ type Left struct {
 // node's vote, and replies with VoteHandedOn.
 type Stopping struct{}
 
-// StoppingPatience is how long a process of a cluster member waits for Stopping after SIGTERM, and the
-// guardian for a reply to it. A host is busy while it shuts down, and a voter that goes too early can
-// end its cluster's quorum.
+// Signalled reports that a process of a cluster member has received SIGTERM. The reply is NotStopping,
+// unless the whole daemon stops.
+type Signalled struct{}
+
+// NotStopping is the reply to Signalled if the guardian has had no signal. The child exits, and is replaced.
+type NotStopping struct{}
+
+// StoppingPatience is how long a process of a cluster member waits for Stopping or NotStopping after
+// SIGTERM, and the guardian for a reply to Stopping. A host is busy while it shuts down, and a voter
+// that goes too early can end its cluster's quorum.
 const StoppingPatience = 5 * time.Second
 
 // VoteHandedOn is the reply to Stopping: the cluster does not need this node's vote, or cannot take it.

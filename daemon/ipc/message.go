@@ -6,6 +6,7 @@ type Message struct {
 	Prepare        *Prepare // with the configuration attached as a memory file
 	Commit         *Commit
 	Stopping       *Stopping
+	NotStopping    *NotStopping
 	Resign         *Resign
 	Stop           *Stop
 	Dump           *Dump
@@ -20,6 +21,7 @@ type Message struct {
 	Left         *Left
 	VoteHandedOn *VoteHandedOn
 	StopDelayed  *StopDelayed
+	Signalled    *Signalled
 	Reload       *Reload  // from the control process
 	Verdict      *Verdict // from the control process
 

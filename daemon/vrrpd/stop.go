@@ -85,6 +85,7 @@ func (p *process) leaveAtSignal() {
 		p.leave() // if the whole daemon stops, the guardian removes the gate
 		return
 	}
+	p.answer(&ipc.Message{Signalled: &ipc.Signalled{}})
 	p.unlessStopIsAnnounced(resignGracePeriod, func() {
 		p.log.Info("giving up the addresses after a signal, and voting on in case the whole daemon stops", "limit", ipc.StoppingPatience)
 		p.resign()

@@ -57,11 +57,17 @@ func (c *Current) Unavailable() error {
 	}
 }
 
+// IsStarting reports whether a mesh is configured, and is neither running nor off yet.
+func (c *Current) IsStarting() bool {
+	cluster, reason := c.Off()
+	return cluster != "" && reason == "" && c.Member() == nil
+}
+
 // WaitForStart waits up to a second while the mesh is starting, which normally takes milliseconds.
 // A reply given in that time would be out of date when it is read.
 func (c *Current) WaitForStart() {
 	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if s := c.state.Load(); s.Cluster == "" || s.Off != "" || c.Member() != nil {
+		if !c.IsStarting() {
 			return
 		}
 	}

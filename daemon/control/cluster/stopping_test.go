@@ -43,7 +43,7 @@ func stopDuringElection(t *testing.T, election time.Duration, hasAnnounced bool)
 	synctest.Test(t, func(t *testing.T) {
 		log, began := new(testlog.Log), time.Now()
 		voter := electingVoter{elected: began.Add(election), hasAnnounced: hasAnnounced}
-		handOnVote(t.Context(), voter, func() bool { return true }, slog.New(slog.NewTextHandler(log, nil)))
+		handOnVote(t.Context(), voter, func() bool { return true }, func(context.Context) bool { return true }, slog.New(slog.NewTextHandler(log, nil)))
 		took, logged = time.Since(began), log.String()
 	})
 	return took, logged
