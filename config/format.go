@@ -23,6 +23,9 @@ func Format(text string) (string, error) {
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
 		line = strings.TrimRight(line, "\r\n")
 		f.physical(line)
+		if f.deepest > maxBraces {
+			return text, errTooDeep
+		}
 		if last := len(f.out) - 1; endsInBackslash(line) {
 			f.out[last].goesOn = true
 		}
@@ -47,6 +50,7 @@ type formatted struct {
 type formatter struct {
 	out        []formatted
 	depth      int
+	deepest    int  // the greatest depth of a line
 	blank      bool // an empty line came before
 	ended      bool // a block of the top level ended
 	definition bool // the next line continues a definition
@@ -59,6 +63,7 @@ func (f *formatter) emit(depth int, text string) *formatted {
 		f.out = append(f.out, formatted{})
 	}
 	f.blank, f.ended = false, closing && depth == 0
+	f.deepest = max(f.deepest, depth)
 	f.out = append(f.out, formatted{depth: max(depth, 0), text: text})
 	return &f.out[len(f.out)-1]
 }

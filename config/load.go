@@ -88,7 +88,7 @@ func Load(src Source, opt Options) (*Config, []Problem) {
 		return nil, unreadable(src, err, Fatal)
 	}
 	d, r := p.d, p.r
-	if p.damaged {
+	if p.damaged && !r.tooDeep {
 		p.followStructure(src, &opt)
 	}
 	d.cfg.Bundle = r.finishBundle(src.Main())

@@ -169,7 +169,7 @@ func (p *parser) opened(brace Pos) string {
 
 // unclosed reports only the innermost block, whose missing brace explains the outer ones.
 func (p *parser) unclosed(brace Pos) {
-	if p.d.unclosed {
+	if p.d.unclosed || p.r.tooDeep {
 		return
 	}
 	p.d.unclosed, p.damaged = true, true

@@ -95,6 +95,8 @@ const (
 	KindScriptEscapes ProblemKind = "script_escapes"
 	// KindExtension is the note that keepalived does not know a keyword.
 	KindExtension ProblemKind = "extension"
+	// KindTooDeep is a brace beyond the limit of nesting, after which nothing is read.
+	KindTooDeep ProblemKind = "too_deep"
 )
 
 // Problem is one finding about a configuration. Parsing continues after a problem.

@@ -50,6 +50,8 @@ type reader struct {
 	total    int
 	expanded int
 	stopped  bool
+	braces   int  // the open ones among the pieces that were taken
+	tooDeep  bool // they have exceeded maxBraces
 	mesh     bool // reads a mesh.conf
 	pieces   []piece
 	at       int
@@ -160,9 +162,33 @@ func (r *reader) next() (piece, bool) {
 
 // take consumes the piece that peek or second has returned.
 func (r *reader) take() piece {
+	pc := r.pieces[r.at]
 	r.at++
-	return r.pieces[r.at-1]
+	switch pc.kind {
+	case pieceOpen:
+		r.enterBlock(pc.pos)
+	case pieceClose:
+		r.braces = max(r.braces-1, 0)
+	case pieceWords:
+	}
+	return pc
 }
+
+// enterBlock counts an opening brace, and ends the reading if too many are open.
+func (r *reader) enterBlock(brace Pos) {
+	r.braces++
+	if r.braces <= maxBraces {
+		return
+	}
+	r.report(Problem{
+		Pos: brace, Severity: Error, Code: Fatal, Kind: KindTooDeep,
+		Message: errTooDeep.Error(), Hint: "look for missing closing braces; nothing after this line was read",
+	})
+	r.stopped, r.tooDeep = true, true
+	r.queue, r.pieces = nil, r.pieces[:r.at]
+}
+
+var errTooDeep = fmt.Errorf("braces are nested more than %d deep", maxBraces)
 
 // physical returns one line of the innermost file, without its line ending. As in keepalived, a NUL
 // byte also ends it (read_line in lib/parser.c).

@@ -22,6 +22,7 @@ const (
 	maxFiles     = 4096      // the main file included
 	maxOpened    = 16384     // files, each as often as it is included
 	maxDepth     = 32        // nested includes
+	maxBraces    = 1000      // blocks that are open at once; each missing } leaves one
 	maxExpanded  = 32 << 20  // bytes that expansion may add in all
 	expandedLine = 64        // bytes that a produced line costs beside its text
 	maxNesting   = 100       // expansions that may produce one another
