@@ -50,13 +50,20 @@ func drainCommand() *cobra.Command {
 		Example: "  keepmesh lvs drain 10.0.0.2\n  keepmesh lvs drain 10.0.0.2:80 --for 10m --wait\n  keepmesh lvs drain '[2001:db8::2]:443' --vs 10.0.0.1:443",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := daemon(cmd)
+			if wait {
+				if err := probeDaemon(cmd); err != nil {
+					return err
+				}
+			}
 			warning, err := confirmDrain(cmd, args[0], virtual, force)
 			if err != nil {
 				return err
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 			defer stop()
-			d, err := phrase.Either(force || warning != "", c.ForceDrain, c.Drain)(ctx, args[0], virtual, limit)
+			ordering, cancel := context.WithTimeout(ctx, orderTimeout)
+			defer cancel()
+			d, err := phrase.Either(force || warning != "", c.ForceDrain, c.Drain)(ordering, args[0], virtual, limit)
 			reply := struct {
 				*client.Drained
 				Warning string `json:"warning,omitempty"`
@@ -105,6 +112,11 @@ func undrainCommand() *cobra.Command {
 		Example: "  keepmesh lvs undrain 10.0.0.2\n  timeout 5m keepmesh lvs undrain 10.0.0.2 --wait",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := daemon(cmd)
+			if wait {
+				if err := probeDaemon(cmd); err != nil {
+					return err
+				}
+			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), orderTimeout)
 			defer cancel()
 			d, err := c.Undrain(ctx, args[0], virtual)

@@ -53,6 +53,9 @@ func preflightCommand() *cobra.Command {
 		var v preflight.Verdict
 		var err error
 		if len(args) == 0 {
+			if err := probeDaemon(cmd); err != nil {
+				return err
+			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), orderTimeout)
 			defer cancel()
 			v, err = daemon(cmd).Preflight(ctx)

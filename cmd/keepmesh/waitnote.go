@@ -25,10 +25,11 @@ const (
 // waitNoted has the commands that have printed their note. A command may use several clients.
 var waitNoted sync.Map
 
-// newClient returns a client that says on standard error if a command waits for a hung daemon or peer.
+// newClient returns a client that says on standard error if a command waits for a hung daemon or peer, and
+// gives up in the end.
 func newClient(cmd *cobra.Command) *client.Client {
 	plain := client.New(runDir(cmd))
-	return plain.OnSlowReply(slowReply, func(waiting context.Context) {
+	return plain.WithTimeouts(timeoutsOf(cmd)).OnSlowReply(slowReply, func(waiting context.Context) {
 		ctx, cancel := context.WithTimeout(waiting, waitProbe)
 		defer cancel()
 		s, err := plain.Escaping().Status(ctx)
