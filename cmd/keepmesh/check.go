@@ -52,7 +52,8 @@ func checkCommand() *cobra.Command {
 				problems = append(problems, translate.LeaseAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.PoolAdvice(model, meshOfThisHost())...)
 			}
-			if meshOfThisHost() != nil { // keepalived does not read the files of a cluster
+			// keepalived does not read the files of a cluster.
+			if mayBeShared := opt.Keepalived != (config.Release{}) && meshOfThisHost() == nil; !mayBeShared {
 				problems = slices.DeleteFunc(problems, func(p config.Problem) bool { return p.Kind == config.KindExtension })
 			}
 			if mesh != nil {

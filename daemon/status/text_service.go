@@ -55,6 +55,9 @@ func (s *Status) clusterLine() string {
 	if s.Cluster == "" {
 		return s.Node + ": no cluster (plain VRRP)"
 	}
+	if s.nodeCount() == 0 {
+		return s.Cluster + ": no known nodes" + s.quorumText()
+	}
 	alive := 0
 	for _, m := range s.Members {
 		alive += phrase.Bit(m.Status == MemberAlive)
