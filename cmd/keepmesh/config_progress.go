@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,17 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
+
+// followPush is watchPush that ends with the addresses that have no holder.
+func followPush(ctx context.Context, out io.Writer, c *client.Client, push *client.ConfigAnswer, undo string) (pushResult, error) {
+	result := pushResult{Changed: true, Version: push.Version}
+	if err := watchPush(ctx, out, c, push.ID, push.Version, slices.Concat(push.Steps...), undo); err != nil {
+		return result, err
+	}
+	result.Vacancies = vacanciesAfterPush(ctx, c, push.Vacancies)
+	printVacancies(out, result.Vacancies, "after")
+	return result, nil
+}
 
 // watchPush prints the progress of a push until it ends. It tolerates a restart of the daemon. undo is
 // printed once the version is active.
@@ -26,6 +38,7 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 	say := func(about, text string) { once(about, text, text) }
 	var silent time.Time
 	var phase watchPhase
+	var stall recordStall
 	for {
 		now, err := c.Configs(ctx)
 		switch {
@@ -53,13 +66,23 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 			for _, r := range now.Reports {
 				say(r.Node, progress(&r))
 			}
-			switch now.Push.State {
-			case versions.Confirming:
+			stalled := stall.update(&now, time.Now())
+			if stalled > pushWatchTimeout && !slices.ContainsFunc(now.Reports, func(r client.ConfigReport) bool { return r.OnTrial }) {
+				return fmt.Errorf("no reachable node runs version %d, and the cluster cannot record the result of push %s (%s); "+
+					"see `keepmesh status`, and `keepmesh config history` after the repair", version, id, now.CannotRecord)
+			}
+			switch state := now.Push.State; {
+			case stalled > electionTime:
+				say("waiting", "the cluster cannot record the result of this push: "+now.CannotRecord)
+				if state != versions.Undoing {
+					say("rollback", rollbackReason(now.Reports))
+				}
+			case state == versions.Confirming:
 				left := now.ConfirmLeft()
 				once("all", "confirm "+countdown(left), "run it. It is rolled back in "+left.Round(time.Second).String()+" unless you run: keepmesh config confirm")
-			case versions.Undoing:
+			case state == versions.Undoing:
 				say("rollback", now.Push.Why)
-			case versions.Trying:
+			case state == versions.Trying:
 				if subject, left := phase.update(&now, time.Now()); left > 0 {
 					once(subject, countdown(left), fmt.Sprintf("watching, %s left", left.Round(time.Second)))
 				} else {
@@ -70,6 +93,26 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 		}
 		clock.Wait(ctx, 300*time.Millisecond)
 	}
+}
+
+// recordStall measures for how long the cluster has been unable to record the result of a push.
+type recordStall struct{ since time.Time }
+
+func (s *recordStall) update(c *client.Configs, now time.Time) time.Duration {
+	if c.CannotRecord == "" || s.since.IsZero() {
+		s.since = now
+	}
+	return now.Sub(s.since)
+}
+
+// rollbackReason returns why a node has rolled back by itself, or "".
+func rollbackReason(reports []client.ConfigReport) string {
+	for n := range reports {
+		if reports[n].Back != "" {
+			return reports[n].Back
+		}
+	}
+	return ""
 }
 
 // watchPhase estimates the progress of the two phases in which a push only watches: the canary, and
@@ -157,7 +200,11 @@ func ended(out io.Writer, now *client.Configs, id string, version uint64, undo s
 		fmt.Fprintln(out, strings.TrimSpace(fmt.Sprintf("version %d is active. %s", e.Version, undo)))
 		return nil
 	}
-	return fmt.Errorf("version %d was rolled back: %s", e.Version, e.Why)
+	reason := e.Why
+	if isLatest := e.Version == now.History[len(now.History)-1].Version; isLatest && now.Advice != "" {
+		reason += ". " + now.Advice
+	}
+	return fmt.Errorf("version %d was rolled back: %s", e.Version, reason)
 }
 
 // undoOf says how to return to the version that a push replaces. It is empty for the nodes' own files.

@@ -8,13 +8,16 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
@@ -37,7 +40,8 @@ func pendingCommand() *cobra.Command {
 			p := now.Push
 			fmt.Fprintf(cmd.OutOrStdout(), "push %s: version %d by %s from %s since %s\n", p.ID, p.Version, p.Who, p.From, p.Since.Local().Format(time.DateTime))
 			defer onInterrupt(cmd, pushContinues)()
-			return watchPush(cmd.Context(), cmd.OutOrStdout(), c, p.ID, p.Version, nil, undoOf(p.Former))
+			_, err = followPush(cmd.Context(), cmd.OutOrStdout(), c, &client.ConfigAnswer{ID: p.ID, Version: p.Version}, undoOf(p.Former))
+			return err
 		},
 	}
 	runDirFlag(cmd)
@@ -81,7 +85,8 @@ func writeHistory(w io.Writer, history []versions.Entry, inForce, conflict uint6
 		fmt.Fprintln(w, "no version yet, each node runs its own file; `keepmesh config push` creates the first version")
 		return
 	}
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	var table strings.Builder
+	t := tabwriter.NewWriter(&table, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "VERSION\tWHEN\tWHO\tFROM\tHASH\tOUTCOME\tCOMMENT")
 	for _, e := range slices.Backward(history) {
 		outcome := string(e.Outcome)
@@ -93,12 +98,20 @@ func writeHistory(w io.Writer, history []versions.Entry, inForce, conflict uint6
 		case e.Outcome == versions.Kept:
 			outcome = "replaced"
 		}
-		if e.Why != "" {
-			outcome += ": " + e.Why
-		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", e.Version, e.At.Local().Format(time.DateTime), e.Who, e.From, e.Hash, outcome, e.Comment)
 	}
 	_ = t.Flush()
+	// A reason is too long for a column, and a line without cells would end the table's alignment.
+	heading, rows, _ := strings.Cut(table.String(), "\n")
+	fmt.Fprintln(w, heading)
+	for _, e := range slices.Backward(history) {
+		var row string
+		row, rows, _ = strings.Cut(rows, "\n")
+		fmt.Fprintln(w, strings.TrimRight(row, " "))
+		if e.Why != "" {
+			fmt.Fprintf(w, "         %s: %s\n", e.Outcome, e.Why)
+		}
+	}
 }
 
 func rollbackCommand() *cobra.Command {
@@ -125,6 +138,9 @@ func rollbackCommand() *cobra.Command {
 				p.comment = fmt.Sprintf("back to version %d", n)
 			}
 			former, _ := now.Entry(n)
+			if former.Outcome == versions.Undone {
+				fmt.Fprintf(progressOutput(cmd), "note: version %d was itself rolled back: %s\n", n, termtext.Line(former.Why))
+			}
 			return p.push(cmd, c, &pushInput{text: b, over: now.Kept, sources: former.Sources})
 		},
 	}

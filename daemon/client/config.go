@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
@@ -37,6 +38,10 @@ type Configs struct {
 	IDs map[string]string `json:"ids,omitempty"`
 	// Probes has the plans and pushes on Node that are probing their new addresses.
 	Probes []ProbeProgress `json:"probes,omitempty"`
+	// CannotRecord says why the cluster cannot record the result of the current push at the moment.
+	CannotRecord string `json:"cannot_record,omitempty"`
+	// Advice says how to push the latest version anyway, if that was rolled back.
+	Advice string `json:"advice,omitempty"`
 }
 
 // ProbeProgress is the progress of the probes before a push.
@@ -199,6 +204,8 @@ type ConfigAnswer struct {
 	Losses effects.Losses `json:"losses,omitzero"`
 	// Unprobed counts the new addresses that no node has probed, in a rollback or on a link that is down.
 	Unprobed int `json:"unprobed,omitempty"`
+	// Vacancies are the addresses that have no holder before the push, which therefore cannot judge them.
+	Vacancies []status.Vacancy `json:"vacancies,omitempty"`
 	// Blocked says why nothing can be pushed at the moment, and what to do.
 	Blocked string `json:"blocked,omitempty"`
 }

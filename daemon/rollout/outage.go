@@ -43,7 +43,7 @@ func (j *Judge) outages(now time.Duration, nodes []Seen, lasts lasting) (found [
 			grace = graceRising
 		}
 		if lasts("outage "+vip, now, grace, p.reported...) {
-			found = append(found, Bad{Node: p.causes[0].Node, Why: p.causes[0].Why + ", and " + p.consequence(vip) + ". Use --force to keep such a version"})
+			found = append(found, Bad{Node: p.causes[0].Node, Why: p.causes[0].Why + ", and " + p.consequence(vip) + adviceForce})
 		}
 	}
 	return found

@@ -351,7 +351,7 @@ func (c *Pusher) written(phase rollout.Phase, push *versions.Push) {
 	case rollout.Confirming:
 		c.host.Event(reasoncode.PushUnconfirmed, "", name+" runs on all nodes and must be confirmed by "+push.Deadline.Local().Format(time.TimeOnly))
 	case rollout.Undoing:
-		c.host.Event(reasoncode.PushRolledBack, "", name+" is rolled back: "+push.Why)
+		c.host.Event(reasoncode.PushRolledBack, "", name+" is rolled back: "+rollout.Cause(push.Why))
 	case rollout.Over, rollout.Trying:
 	}
 }

@@ -2,10 +2,12 @@ package push
 
 import (
 	"context"
+	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // progress returns the nodes' brief reports on a running push, with the checks that it waits for.
@@ -21,4 +23,19 @@ func (c *Pusher) progress(ctx context.Context, push *versions.Push) []client.Con
 		r.Failing, r.Pending = nil, nil
 	}
 	return reports
+}
+
+// separateAdvice removes the advice from the reasons of rollbacks, and keeps that of the latest version.
+func separateAdvice(c *client.Configs) {
+	c.History = slices.Clone(c.History)
+	for e := range xslices.Refs(c.History) {
+		e.Why, c.Advice = rollout.SplitAdvice(e.Why)
+	}
+	for r := range xslices.Refs(c.Reports) {
+		r.Back = rollout.Cause(r.Back)
+	}
+	if c.Push != nil {
+		c.Push = new(*c.Push)
+		c.Push.Why = rollout.Cause(c.Push.Why)
+	}
 }
