@@ -22,6 +22,8 @@ type Claim struct {
 	MAC MAC
 	// IsMember is set if the claimant belongs to this node's cluster.
 	IsMember bool
+	// IsLeased is set if this node holds the address under a lease.
+	IsLeased bool
 	// IsStalled is set if this node has stalled, so that the claimant may be its rightful successor. The claim
 	// is then neither answered nor reported.
 	IsStalled bool

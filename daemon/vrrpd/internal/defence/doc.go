@@ -7,7 +7,7 @@
 // cannot tell them apart by their packets. It uses the time since it gained the address, whether the claimant
 // echoes its answers, and whether the claimant replies to probes.
 //
-// The invariants, which simulation_test.go checks:
+// The invariants, which simulation_test.go and leased_test.go check:
 //
 //  1. Two masters stop answering each other within 10 s. While the other one remains, its claims are not
 //     answered again. When it has gone, the survivor announces.
@@ -16,6 +16,8 @@
 //     to a persistent claimant back off, and end if it replies to probes.
 //  4. A conflict that has ended leaves no state. Backoff never delays HearOwner.
 //  5. The state is bounded by maxRivals entries for each held address, and a repeated claim allocates nothing.
+//  6. A holder with a lease answers each claim of a host that is no member, unless that host echoes the answers.
+//     This overrides 1 and 3, except that a flood of claims still gets backoff, and an answer starts no new exchange.
 //
 // The Machine never delays or suppresses a configured announcement.
 package defence

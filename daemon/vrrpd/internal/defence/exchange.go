@@ -22,6 +22,9 @@ const (
 	// settleTime is how long a claimant is answered although it keeps the address. It covers the repeat of an
 	// announcement after keepalived's default garp_master_delay.
 	settleTime = 8 * time.Second
+	// restTime after an answer, an intruder's next claim begins a new exchange, and so gets no backoff. It is
+	// longer than another master needs to answer, unless that one has backed off and will recognise the echo.
+	restTime = 2 * answerGap
 
 	// A claim is an echo if it alone follows an answer, after answerDelay to maxEchoDelay. A host that announces
 	// periodically cannot match that twice in a row, unless answers and claims slowly drift past each other.
@@ -48,6 +51,11 @@ func (x *exchange) gap() time.Duration {
 
 // quietUntil returns when the exchange ends unless the rival claims again or replies to probes.
 func (x *exchange) quietUntil() vrrp.Instant { return x.claimedAt.Add(max(quietTime, 2*x.gap())) }
+
+// isAtRest reports whether no answer is planned, and the last one is too old to have caused a claim.
+func (x *exchange) isAtRest(now vrrp.Instant) bool {
+	return x.dueAt == 0 && now.Sub(x.answeredAt) > restTime
+}
 
 func (x *exchange) noteClaim(now vrrp.Instant) {
 	if x.began == 0 {

@@ -154,6 +154,9 @@ type host struct {
 	tenure  int // counts the changes of held, which cancel the delayed announcements
 	inboxAt vrrp.Instant
 
+	isLeased bool // it holds under a lease
+	isMember bool // the other hosts count it as a member of their cluster
+
 	machine      Machine
 	wakeAt       vrrp.Instant
 	advertAt     vrrp.Instant // the last advert of another router that it has received
@@ -195,7 +198,7 @@ func (h *host) receive(from *host, list []Address) {
 		switch {
 		case !slices.Contains(h.held, a):
 		case h.program == keepmesh:
-			h.machine.Claimed(h.now, &Claim{Address: a, MAC: from.mac})
+			h.machine.Claimed(h.now, &Claim{Address: a, MAC: from.mac, IsLeased: h.isLeased, IsMember: from.isMember})
 		case h.program == previous:
 			h.old.claimed(h, a)
 		}

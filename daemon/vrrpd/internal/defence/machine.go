@@ -48,6 +48,7 @@ func (m *Machine) Retain(isHeld func(Address) bool) {
 // Claimed takes a claim. Its effects are due later.
 func (m *Machine) Claimed(now vrrp.Instant, c *Claim) {
 	r := m.rivalOf(now, c)
+	r.isIntruder = c.IsLeased && !c.IsMember
 	x := r.exchangeOf(now, c.Address)
 	r.noteClaim(now)
 	if c.IsStalled {
@@ -87,7 +88,7 @@ func (m *Machine) rivalOf(now vrrp.Instant, c *Claim) *rival {
 
 // yields reports whether a rival keeps the last announcement, until it has gone.
 func (m *Machine) yields(now vrrp.Instant, r *rival, x *exchange) bool {
-	if r.presence == replying && x.hasSettled(now) {
+	if r.presence == replying && x.hasSettled(now) && !r.isIntruder {
 		return true
 	}
 	return !m.isSuccessorOf(now, r) && (r.presence == hidden || x.isDefended)
