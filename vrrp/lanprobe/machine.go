@@ -44,6 +44,7 @@ type Member struct {
 	Node      veto.NodeID
 	Sources   []netip.Addr // the addresses from which it sends adverts
 	Binds     []netip.Addr // its addresses on the peer link
+	MACs      [][6]byte    // the hardware addresses that it has published for the LANs of its adverts
 	LastHeard vrrp.Instant // its last datagram on the peer link; 0: never
 }
 

@@ -24,6 +24,7 @@ func (m *Machine) Receive(now vrrp.Instant, x *Packet) {
 	reportsFrame := m.frameReportDue(now, x)
 	for _, in := range m.instances {
 		m.dupCheckReply(now, in, x)
+		m.verifyReply(now, in, x)
 		if in.Dev != x.Dev || familyOf(x.Address) != in.Family {
 			continue
 		}
@@ -94,8 +95,7 @@ func (l *lan) hear(host netip.Addr) {
 	l.heard = append(l.heard, host)
 }
 
-// addressSeen takes a packet from a floating address of the instance. For the veto any packet will do; only a
-// reply verifies a takeover.
+// addressSeen takes a packet from a floating address of the instance. For the veto any packet will do.
 func (m *Machine) addressSeen(now vrrp.Instant, in *Instance, x *Packet) {
 	in.address.reply(now)
 	in.address.mac = x.MAC
@@ -103,11 +103,6 @@ func (m *Machine) addressSeen(now vrrp.Instant, in *Instance, x *Packet) {
 		p.found.VIP = true
 		m.probeCanary(now, x.Dev, p.canary)
 		m.report(in, &veto.ProbeResult{Round: p.round, Usable: true, VIP: true})
-	}
-	if p := &in.checks[forOther]; p.next != 0 && x.ToMe && len(in.Targets()) > 0 && x.Address == in.Targets()[0] {
-		p.found.VIP, p.mac = true, x.MAC
-		p.left = 0 // the canary has until the next step
-		m.probeCanary(now, x.Dev, p.canary)
 	}
 }
 

@@ -41,10 +41,11 @@ func (an *Announcer) Verified(id vrrp.InstanceID) (Verified, bool) {
 }
 
 func (an *Announcer) doubtText(in *instance, d veto.Doubt) string {
-	if len(in.probes.Targets()) == 0 {
+	address, hasAddress := an.lan.prober.VerifiedAddress(in.probes)
+	if !hasAddress {
 		return ""
 	}
-	switch vip := in.probes.Targets()[0]; d.Kind {
+	switch vip := address.Addr; d.Kind {
 	case veto.Silent:
 		return fmt.Sprintf("%s gets no reply from %s on its LAN", an.link.Name(d.Node), vip)
 	case veto.Answered:
@@ -57,7 +58,10 @@ func (an *Announcer) doubtText(in *instance, d veto.Doubt) string {
 // trackArrival starts the verification when the instance becomes master, and stops it when that
 // ends.
 func (an *Announcer) trackArrival(now vrrp.Instant, in *instance) {
-	holds := in.State == vrrp.Active && len(in.probes.Targets()) > 0 && in.settings.LANProbe != veto.ProbeOff
+	holds := in.State == vrrp.Active && in.settings.LANProbe != veto.ProbeOff
+	if holds {
+		_, holds = an.lan.prober.VerifiedAddress(in.probes)
+	}
 	if holds == in.arrival.Running() {
 		return
 	}
@@ -112,7 +116,8 @@ type Pacer interface {
 // announcingUntil returns how long probes that are not urgent have to wait for announcements.
 func (an *Announcer) announcingUntil(in *instance) vrrp.Instant {
 	if p, ok := an.host.(Pacer); ok {
-		return p.AnnouncingUntil(in.dev(), in.family() == 6)
+		address, _ := an.lan.prober.VerifiedAddress(in.probes)
+		return p.AnnouncingUntil(address.Dev, in.family() == 6)
 	}
 	return 0
 }
@@ -131,13 +136,32 @@ func (an *Announcer) sendSeen(in *instance, result *lanprobe.Verified) {
 
 // handleVerified takes a member's answer about this node's own takeover.
 func (an *Announcer) handleVerified(now vrrp.Instant, in *instance, p *peer, nonce uint64, seen *wire.Seen) {
-	vips := in.probes.Targets()
-	if len(vips) == 0 || (seen.Address != vips[0] && seen.Outcome != veto.NoFinding) {
+	address, hasAddress := an.lan.prober.VerifiedAddress(in.probes)
+	if !hasAddress || (seen.Address != address.Addr && seen.Outcome != veto.NoFinding) {
 		return // the member has another configuration, and probed another address
 	}
-	if in.arrival.Seen(now, p.Node, nonce, seen.Outcome, seen.MAC, an.links[in.dev()].MAC) {
+	outcome, own := seen.Outcome, an.links[address.Dev].MAC
+	if an.hasRealMAC(seen.MAC) {
+		own = seen.MAC
+	}
+	if address.Dev != in.dev() && seen.MAC != own {
+		outcome = veto.NoFinding // the member may have no way to tell a repeater or a proxy from a duplicate IP there
+	}
+	if in.arrival.Seen(now, p.Node, nonce, outcome, seen.MAC, own) {
 		in.verifiedBy = p.Name
-		an.host.Event(reasoncode.TakeoverVerified, in.ID, fmt.Sprintf("%s has confirmed that %s arrives here", p.Name, vips[0]))
+		an.host.Event(reasoncode.TakeoverVerified, in.ID, fmt.Sprintf("%s has confirmed that %s arrives here", p.Name, address.Addr))
 		an.timers.schedule(in)
 	}
+}
+
+// hasRealMAC reports whether an interface other than a virtual one has a MAC address. A bond may reply from any of
+// its ports, and Linux replies on each interface of a LAN.
+func (an *Announcer) hasRealMAC(mac [6]byte) bool {
+	for _, l := range an.links {
+		isVirtual := l.Base != "" && l.Base != l.Name
+		if l.MAC == mac && mac != [6]byte{} && !isVirtual {
+			return true
+		}
+	}
+	return false
 }

@@ -162,3 +162,13 @@ func TestHolderAnnouncesAgainWhenAnotherHolderReleases(t *testing.T) {
 		t.Errorf("a backup did %v", atOther.log[before:])
 	}
 }
+
+func TestReplyFromAnotherPortOfTheHolderVerifies(t *testing.T) {
+	holder, backup, _, atBackup := takenOver(t)
+	secondPort := [6]byte{2, 5: 17}
+	holder.links["port1"] = speaker.Link{Name: "port1", Base: "port1", Up: true, MAC: secondPort}
+	asked(t, holder, backup, atBackup)
+	backup.LAN.HandleNeighbourPacket(lanprobe.Packet{Dev: "lo", Address: vip, MAC: secondPort, ToMe: true})
+	endChecks(backup)
+	exchange(t, "the confirmation", func() bool { v, _ := holder.Announcer.Verified(0); return v.By == "c" }, holder)
+}

@@ -1,6 +1,7 @@
 package meshspeaker
 
 import (
+	"net"
 	"net/netip"
 
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -86,6 +87,12 @@ func (lan *LAN) updateMembers() {
 		p.State.onLAN.Binds = nil
 		for _, a := range p.Addrs {
 			p.State.onLAN.Binds = append(p.State.onLAN.Binds, a.Addr())
+		}
+		p.State.onLAN.MACs = nil
+		for _, text := range p.MACs {
+			if mac, err := net.ParseMAC(text); err == nil && len(mac) == 6 {
+				p.State.onLAN.MACs = append(p.State.onLAN.MACs, [6]byte(mac))
+			}
 		}
 		members = append(members, &p.State.onLAN)
 	}
