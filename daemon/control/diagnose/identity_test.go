@@ -23,7 +23,7 @@ func TestFirewallBetweenAllNodesIsOneAlarmThatComesFirst(t *testing.T) {
 	_, all := printed(blocked(time.Minute).Input)
 	_, first, _ := strings.Cut(all, "! ")
 	first, _, _ = strings.Cut(first, "! ")
-	if !strings.Contains(first, "Allow TCP 7946") || !strings.Contains(first, "w has the same problem") || strings.Count(all, "Its host is up") != 1 {
+	if !strings.Contains(first, "Allow TCP 7946") || !strings.Contains(first, "w has the same problem") || strings.Count(all, "Only ARP gets a reply") != 1 {
 		t.Errorf("status prints %s", all)
 	}
 

@@ -65,10 +65,11 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased bool) *alarm {
 	q := &in.Quorum
 	var behind []string
-	ports := ""
+	ports, mayBeOff := "", false
 	for _, x := range in.Others {
-		if in.filtered(&x, in.advertisesThoughDead(routers, &x)) {
+		if heard := in.advertisesThoughDead(routers, &x); in.filtered(&x, heard) {
 			behind, ports = append(behind, x.Name), blockedPorts(&x)
+			mayBeOff = mayBeOff || repliesOnlyToARP(&x, heard)
 		}
 	}
 	blocked := "Configuration pushes and joins are blocked until"
@@ -82,6 +83,11 @@ func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased
 	case q.Alive > q.Voters/2:
 		return c.add(status.OfQuorum, "", "%s knows of no leader. %s one is elected", node, blocked).
 			because(status.CauseNoLeader)
+	case mayBeOff:
+		return c.add(status.OfPort, "", "No quorum: %s reaches only %d of %d voters. %s behind a firewall, or powered off in a network that still replies to ARP. "+
+			"%s the hosts run and %s can pass between them%s",
+			node, q.Alive, q.Voters, phrase.Listed(behind)+phrase.Either(len(behind) == 1, " is", " are"), blocked, ports, in.standaloneAdvice()).
+			because(status.CauseNoQuorum)
 	case len(behind) > 0:
 		return c.add(status.OfPort, "", "No quorum: %s reaches only %d of %d voters, although %s up. %s %s can pass between them%s",
 			node, q.Alive, q.Voters, phrase.Listed(behind)+phrase.Either(len(behind) == 1, " is", " are"), blocked, ports, in.standaloneAdvice()).

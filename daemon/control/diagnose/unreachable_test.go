@@ -33,7 +33,9 @@ func TestSilenceNamesItsCause(t *testing.T) {
 		code  int  // with the holder known by its adverts
 		died  bool // gossip reports it as dead
 	}{
-		"a filtered port":                      {false, status.Signs{Port: status.Silent, LAN: status.Answers}, "Its host is up. Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "until 2 of 3 voters run", 1, false},
+		"a filtered port":                      {false, status.Signs{Port: status.Silent, LAN: status.Answers}, "Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "until 2 of 3 voters run", 1, false},
+		"a network that replies for a host":    {false, status.Signs{Port: status.Silent, LAN: status.Answers}, "behind a firewall, or powered off", " up.", 1, false},
+		"a filter, and adverts":                {false, status.Signs{Port: status.Silent, LAN: status.Answers}, "Its host is up. Allow TCP 7946", "busy", 1, true},
 		"a filtered port of TCP":               {true, status.Signs{Port: status.Silent, LAN: status.Answers}, "Allow TCP 7946 between lb2 and lb1", "busy", 1, false},
 		"no daemon":                            {false, status.Signs{Port: status.Refuses, LAN: status.Answers}, "nothing listens on port 7946", "Allow", 1, false},
 		"a stalled daemon":                     {false, status.Signs{Port: status.Answers, LAN: status.Answers}, "accepts connections, but the daemon does not respond", "still arrive", 1, false},
