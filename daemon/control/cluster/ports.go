@@ -58,8 +58,10 @@ func (t portTest) check(port uint16) error {
 		switch {
 		case t.reserved[p] || errors.Is(err, syscall.EADDRINUSE):
 			return fmt.Errorf("port %d %w; choose two other consecutive ports, and give the first with --port", p, errPortInUse)
-		case errors.Is(err, syscall.EADDRNOTAVAIL) || (t.bind.IsValid() && !lan.MayBeOwn(t.bind)):
+		case t.bind.IsValid() && !lan.MayBeOwn(t.bind):
 			return fmt.Errorf("%s is not an address of this host; give one with --bind", t.bind)
+		case errors.Is(err, syscall.EADDRNOTAVAIL):
+			return fmt.Errorf("the cluster cannot use %s, which is in a VRF or still tentative; give another address with --bind", t.bind)
 		case err != nil:
 			return fmt.Errorf("cannot use port %d (%w); choose another with --port", p, err)
 		}
