@@ -15,6 +15,8 @@ import (
 type OwnAddress struct {
 	Addr netip.Addr `json:"addr"`
 	Dev  string     `json:"dev"`
+	// Bits is the length of its prefix. Nodes before capability 16 do not report it.
+	Bits int `json:"bits,omitempty"`
 	// MayBeLeftover means that it looks like a virtual address that keepalived has added.
 	MayBeLeftover bool `json:"may_be_leftover,omitempty"`
 }
@@ -50,7 +52,8 @@ func ownAddressesOf(l *netlink.LinkAttrs, list []netlink.Addr) (own []OwnAddress
 	isVMAC := bytes.HasPrefix(l.HardwareAddr, []byte{0, 0, 0x5e, 0})
 	for _, a := range list {
 		if addr, ok := netip.AddrFromSlice(a.IP); ok {
-			own = append(own, OwnAddress{Addr: addr.Unmap(), Dev: l.Name, MayBeLeftover: isVMAC || mayBeLeftover(&a, list)})
+			bits, _ := a.Mask.Size()
+			own = append(own, OwnAddress{Addr: addr.Unmap(), Dev: l.Name, Bits: bits, MayBeLeftover: isVMAC || mayBeLeftover(&a, list)})
 		}
 	}
 	return own
