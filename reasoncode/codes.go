@@ -393,6 +393,10 @@ const (
 	BalancerTrouble Code = "balancer_trouble"
 	// TrafficDropped: vrrp_strict drops all traffic to an address.
 	TrafficDropped Code = "traffic_dropped"
+	// DeadPort: no host replies on the interface of an address whose adverts use another one.
+	DeadPort Code = "dead_port"
+	// PortRestored: hosts reply on such an interface again.
+	PortRestored Code = "port_restored"
 	// WeightTooSmall: a failing check would lower the priority, but move no address.
 	WeightTooSmall Code = "weight_too_small"
 	// CheckIneffective: a tracked check is disabled or ignored, tries to stop keepalived, or tests the virtual address.

@@ -59,7 +59,7 @@ var codesByKind = map[string][]Code{
 		DiskUnwritable, PushConfirmationDue, PushRolledBack, VersionUnusable, VersionUnconfirmed, Detached,
 		ChecksSkipped, IPVSUnavailable, DampingStarted,
 		NodeDown, NodeStarting, InMaintenance, InstanceFault, NoHolder, NoBackup, NoAddress, TooFewVotes,
-		TakeoverBlocked, CloudTrouble, BalancerTrouble, TrafficDropped, WeightTooSmall, CheckIneffective,
+		TakeoverBlocked, CloudTrouble, BalancerTrouble, TrafficDropped, DeadPort, WeightTooSmall, CheckIneffective,
 	},
 	KindKernel: {
 		KernelRejected, MonitoringUnavailable, AddressRestored, AddressYielded, Reannounced,
@@ -67,7 +67,7 @@ var codesByKind = map[string][]Code{
 	},
 	KindMesh: {
 		MeshStarted, MemberAlive, MemberSuspect, MemberDead, MemberLeft, MemberInvited, MemberRemoved,
-		NodeReset, NodeIsolated, NodeReconnected, StandaloneAllowed, StandaloneEnded, PathRestored, ProbesUnusable,
+		NodeReset, NodeIsolated, NodeReconnected, StandaloneAllowed, StandaloneEnded, PathRestored, PortRestored, ProbesUnusable,
 		KeyRotated, DiskWritable,
 	},
 	KindProcess: {

@@ -27,14 +27,28 @@ func newLAN(p *process) *lanService {
 
 func (s *lanService) service() host.Service {
 	return host.Service{
-		Name: "LAN and MTU probes", HandOver: host.Rebuilt,
+		Name: host.LANService, HandOver: host.Rebuilt,
 		MeshStarted: s.p.inMesh(func(m *meshSession) {
 			go m.mtu.Run(m.Context())
 			go m.scanner.ProbeSilentHosts(m.Context(), m.View)
 			m.scanner.Run(m.Context())
 		}),
-		StateChanged: host.OnTransition(s.transition), VRRPReady: s.vrrpReady, Report: s.report,
+		StateChanged: host.OnTransition(s.transition), VRRPReady: s.vrrpReady, Report: s.report, Snapshot: s.snapshot,
 	}
+}
+
+func (s *lanService) snapshot(snap *ipc.Snapshot) {
+	var overrides host.OverrideFunc
+	if m := s.p.mesh(); m != nil {
+		overrides = m.scanner.Overrides(snap)
+	}
+	s.p.overrides.set(host.Port, overrides)
+}
+
+// isShared implements operator.Settings.IsShared.
+func (s *lanService) isShared(on lan.LAN) bool {
+	m := s.p.mesh()
+	return m != nil && m.scanner.IsShared(on)
 }
 
 func (s *lanService) transition(state *ipc.State) {
@@ -55,6 +69,7 @@ func (s *lanService) vrrpReady(_ uint64, isNew bool) {
 func (s *lanService) report(n *status.Node) {
 	if m := s.p.mesh(); m != nil {
 		m.scanner.Report(n, time.Now())
+		m.scanner.ReportDeadPorts(n)
 		n.Alarms = append(n.Alarms, m.mtu.Alarms()...)
 		return
 	}

@@ -30,6 +30,7 @@ func newOperator(
 		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give, Force: clouds.Force,
 		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: manager.PeerName, IsRemoved: manager.HasLeft, Maintenance: maintenance,
 		WithScripts:     trackers.WithScripts,
+		IsShared:        lans.isShared,
 		EndStartupDelay: func() { p.jobs <- func() { p.sendVRRP(&ipc.Message{EndStartupDelay: &ipc.EndStartupDelay{}}) } },
 		Fail:            func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}

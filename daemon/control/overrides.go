@@ -44,6 +44,7 @@ func (p *process) overrideService(clouds host.Mover) host.Service {
 			{Name: host.LoadBalancingService, Reason: reason},
 			{Name: host.PreemptionService, Reason: reason},
 			{Name: host.SyncGroupService, Reason: reason},
+			{Name: host.LANService, Reason: reason},
 		},
 		VRRPReady: func(_ uint64, isNew bool) {
 			if isNew {

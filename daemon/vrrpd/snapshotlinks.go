@@ -31,6 +31,9 @@ func (p *process) linkStatuses() (out []ipc.LinkStatus) {
 		if port := p.speaker.LAN.Port(l.Name); port != l.Name {
 			status.Port = port
 		}
+		if base := p.virtuals.base(l.Name); base != l.Name {
+			status.Base = base
+		}
 		status.GapMS, status.Announcing = p.limiterStatus(l.Name)
 		for _, a := range addrs {
 			status.Addrs = append(status.Addrs, a.String())
@@ -59,6 +62,7 @@ func (p *process) linkUse() *linkUse {
 		u.addrs = append(u.addrs, views[n].Source.WithZone(""))
 		for _, a := range i.settings.Addresses() {
 			u.names[a.Dev] = true
+			u.names[p.virtuals.base(a.Dev)] = true
 			u.addrs = append(u.addrs, a.Prefix.Addr())
 		}
 		for _, peer := range i.settings.Peers {

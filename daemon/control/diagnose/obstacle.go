@@ -251,6 +251,9 @@ func (r *router) shortcomings(v *view) (list []shortcoming) {
 		isForeignGateway := r.foreign != "" && v.isStrictGateway()
 		add(trafficDropped(v), isForeignGateway || (holder != nil && holder.flaw(reasoncode.TrafficDropped) != nil))
 	}
+	if v.flaw(reasoncode.DeadPort) != nil {
+		add(deadPort(v), holder != nil && holder.flaw(reasoncode.DeadPort) != nil)
+	}
 	// The last two pass by themselves, so they must not hide a fault.
 	if left := startupDelay(v.node); left > 0 {
 		add(being(reasoncode.NodeStarting, name, status.InStartupDelay(left.Milliseconds())), false)
@@ -259,6 +262,10 @@ func (r *router) shortcomings(v *view) (list []shortcoming) {
 		add(being(reasoncode.NodeStarting, name, "waiting for the first checks of "+balancing.Virtual), false)
 	}
 	return list
+}
+
+func deadPort(v *view) obstacle {
+	return on(reasoncode.DeadPort, v.node.Name, "the port of a virtual address is dead")
 }
 
 // cannotReachProvider reports whether the node's requests to its cloud provider fail.
@@ -278,6 +285,9 @@ func (r *router) failsClients(v *view) (o obstacle, found bool) {
 	}
 	if v.flaw(reasoncode.TrafficDropped) != nil {
 		return trafficDropped(v), true
+	}
+	if v.flaw(reasoncode.DeadPort) != nil {
+		return deadPort(v), true
 	}
 	failed := r.failedVirtuals(v)
 	if len(failed) == 0 {

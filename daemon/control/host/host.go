@@ -86,6 +86,7 @@ const (
 	Director  = override.Director
 	Spread    = override.Spread
 	Successor = override.Successor
+	Port      = override.Port
 )
 
 // OverrideFunc returns the current override of a source for an instance. It is called for every

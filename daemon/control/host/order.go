@@ -20,6 +20,7 @@ const (
 	PoolService          = "pools"
 	PreemptionService    = "preemption"
 	SyncGroupService     = "sync groups"
+	LANService           = "LAN and MTU probes"
 )
 
 // CheckOrder returns an error unless the services have distinct names, and each follows those in its After.

@@ -85,6 +85,8 @@ type Request struct {
 	Slow bool
 	// AnyClaim also counts a broadcast reply and any other packet from the address (RFC 5227, 2.1.1).
 	AnyClaim bool
+	// Fallback is an IPv4 address that this node holds on the interface. It is the source if that has no other.
+	Fallback netip.Addr
 }
 
 // Record is the result of the last probe of a Target. Its map must not be changed.
@@ -92,6 +94,8 @@ type Record struct {
 	Sent    time.Time         // zero: it was never probed
 	MACs    map[netif.MAC]int // who replied, and how often
 	Proxies []netif.MAC       // those of MACs that replied as an IPv6 proxy
+	// Overheard is the sender of the last other packet that arrived meanwhile; zero if there was none.
+	Overheard netip.Addr
 	// Misses counts the last probes in a row that got no reply, and Repeats those that got replies
 	// from as many hosts as this one.
 	Misses, Repeats int
@@ -125,7 +129,10 @@ func (c *Client) Probe(ctx context.Context, r Request) (Record, error) {
 	}
 	source, err := sourceFor(&snap, &link, r.Addr, r.FromZero)
 	if err != nil {
-		return Record{}, err
+		if !r.Fallback.IsValid() {
+			return Record{}, err
+		}
+		source = r.Fallback
 	}
 	s, err := c.open(r.Dev, r.Addr.Is6())
 	if err != nil {
@@ -157,7 +164,11 @@ func (c *Client) Probe(ctx context.Context, r Request) (Record, error) {
 func collect(ctx context.Context, s Socket, r *Request) (Record, error) {
 	macs := map[netif.MAC]int{}
 	var proxies []netif.MAC
+	var overheard netip.Addr
 	count := func(x netif.Seen) {
+		if !x.IsMine && x.Sender != r.Addr && x.Sender.IsValid() && !x.Sender.IsUnspecified() {
+			overheard = x.Sender
+		}
 		isReply := x.IsReply && x.ToMe
 		if (isReply || r.AnyClaim) && !x.IsMine && x.Sender == r.Addr {
 			macs[x.MAC]++
@@ -181,7 +192,7 @@ func collect(ctx context.Context, s Socket, r *Request) (Record, error) {
 			return Record{}, err
 		}
 	}
-	return Record{MACs: macs, Proxies: proxies}, nil
+	return Record{MACs: macs, Proxies: proxies, Overheard: overheard}, nil
 }
 
 func (c *Client) record(t Target, next Record) Record {

@@ -1,5 +1,5 @@
 // Package lanmon monitors the LANs of this node's instances with ARP and neighbour discovery. It
-// only reports; it never moves an address. Package lan sends the probes within the port's budget.
+// only reports, except that it gives up the addresses behind a dead port that carries no adverts. Package lan sends the probes within the port's budget.
 //
 //   - A Scanner runs while the node is in a mesh. It finds duplicate IPs, floating addresses that
 //     do not reply, and whether the host of a silent member is still up.
@@ -28,6 +28,11 @@ type Process interface {
 	Republish(ctx context.Context)
 	// Announce sends gratuitous ARP for an instance, if this node holds it.
 	Announce(instance string)
+	// Name returns the name of this node.
+	Name() string
+	// Publish gossips a value of this node, and PeerValues returns those of the live members by name.
+	Publish(key string, value []byte) error
+	PeerValues(key string) map[string][]byte
 	// Event adds to the event log.
 	Event(code reasoncode.Code, instance, text string)
 }

@@ -42,6 +42,7 @@ type portScan struct {
 	port      string
 	addresses map[lan.Target]*addressState // Held is not set
 	tested    map[lan.LAN]time.Time        // when a control probe was last tried
+	tests     map[string]*portTest         // by interface
 	losses    [2]time.Time                 // the last two lost probes, oldest first
 	turn      int                          // counts the steps
 }
@@ -55,6 +56,10 @@ type addressState struct {
 	absent   int         // probes in a row that a member recorded as a duplicate has not answered
 	isShared bool        // a known duplicate has replied to the last probe
 	followUp bool        // the result is inconclusive, so the address is probed again at once
+}
+
+func newPortScan(s *Scanner, port string) *portScan {
+	return &portScan{Scanner: s, port: port, addresses: map[lan.Target]*addressState{}, tested: map[lan.LAN]time.Time{}, tests: map[string]*portTest{}}
 }
 
 func (s *portScan) run(ctx context.Context) {
@@ -72,9 +77,13 @@ func (s *portScan) step(ctx context.Context) bool {
 	if slices.ContainsFunc(segments, func(g *segment) bool { return lan.Link(&snap, g.dev).Announcing }) {
 		return false // vrrp_garp_interval leaves no room
 	}
+	hasOwnDevs := slices.ContainsFunc(segments, func(g *segment) bool { return len(g.ownDev) > 0 })
+	if hasOwnDevs {
+		s.exchangeSightings()
+	}
 	g, a := s.next(&snap, segments)
 	if g == nil || s.turn%2 == 0 {
-		if used := s.testSupport(ctx, segments); used || g == nil {
+		if used := s.testSupport(ctx, segments) || s.testPorts(ctx, &snap, segments); used || g == nil {
 			return used
 		}
 	}
@@ -140,10 +149,12 @@ func (s *portScan) next(snap *ipc.Snapshot, segments []*segment) (*segment, neti
 	}
 	for _, g := range segments {
 		usable := [2]bool{!s.lan.Support(lan.LAN{Dev: g.dev}).Unusable(), !s.lan.Support(lan.LAN{Dev: g.dev, Six: true}).Unusable()}
-		for n, a := range slices.Concat(g.vips, g.holderOnly) {
+		isDead := s.isDead(g.dev)
+		for n, a := range slices.Concat(g.vips, g.ownDev, g.holderOnly) {
 			h, known := holders[g.instanceOf[a]]
-			holderOnly := n >= len(g.vips)
-			if !known || !usable[boolToInt(a.Is6())] || !g.shouldProbe(g.instanceOf[a], &h) || holderOnly && !h.here {
+			holderOnly := n >= len(g.vips)+len(g.ownDev)
+			isWatched := g.shouldProbe(g.instanceOf[a], &h) || (isDead && g.hasOwnDev[a])
+			if !known || !usable[boolToInt(a.Is6())] || !isWatched || holderOnly && !h.here {
 				continue
 			}
 			x, rank := s.state(g, a), 0
@@ -219,6 +230,13 @@ func (s *portScan) probe(ctx context.Context, g *segment, a netip.Addr) error {
 		return err
 	}
 	x.probed = r.Sent
+	if g.hasOwnDev[a] {
+		s.noteOverheard(g.dev, &r)
+		if !h.here {
+			s.watchOwnDev(ctx, g, a, x, &r)
+			return nil
+		}
+	}
 	s.noteAbsent(g, a, x, &r)
 	defer s.announceAfterDuplicate(g, a, x, &r) // findDuplicates may record one first
 	snap := s.proc.LastSnapshot()
@@ -226,6 +244,15 @@ func (s *portScan) probe(ctx context.Context, g *segment, a netip.Addr) error {
 	if !r.Replied() && h.onLAN && lan.OnLink(&snap, g.dev, a) {
 		return s.handleMiss(ctx, g, a, x, &r)
 	}
+	s.endMisses(ctx, g, a, x, &r)
+	if !r.Replied() {
+		return nil
+	}
+	return s.findDuplicates(ctx, g, a, &h, &r)
+}
+
+// endMisses handles a probe that got a reply, or for which none was expected.
+func (s *portScan) endMisses(ctx context.Context, g *segment, a netip.Addr, x *addressState, r *lan.Record) {
 	if x.misses > 0 && x.misses < unreachableMisses && r.Replied() {
 		s.losses = [2]time.Time{s.losses[1], time.Now()}
 	}
@@ -233,14 +260,10 @@ func (s *portScan) probe(ctx context.Context, g *segment, a netip.Addr) error {
 	if s.markReachable(g, a) {
 		s.proc.Republish(ctx)
 	}
-	if !r.Replied() {
-		return nil
-	}
-	return s.findDuplicates(ctx, g, a, &h, &r)
 }
 
-// handleMiss handles a probe that got no reply although the holder's adverts arrive.
-func (s *portScan) handleMiss(ctx context.Context, g *segment, a netip.Addr, x *addressState, r *lan.Record) error {
+// countMiss counts a probe without a reply, and reports whether there were too many to be losses.
+func (s *portScan) countMiss(x *addressState, r *lan.Record) bool {
 	x.misses++
 	if x.misses == 1 {
 		x.since = r.Sent
@@ -250,7 +273,12 @@ func (s *portScan) handleMiss(ctx context.Context, g *segment, a netip.Addr, x *
 		needed = lossyMisses
 	}
 	x.followUp = x.misses < needed
-	if x.followUp {
+	return !x.followUp
+}
+
+// handleMiss handles a probe that got no reply although the holder's adverts arrive.
+func (s *portScan) handleMiss(ctx context.Context, g *segment, a netip.Addr, x *addressState, r *lan.Record) error {
+	if !s.countMiss(x, r) {
 		return nil
 	}
 	on := lan.LAN{Dev: g.dev, Six: a.Is6()}

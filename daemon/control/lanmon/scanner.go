@@ -31,6 +31,7 @@ type Scanner struct {
 	singlePath bool      // the mesh has one bind address, so its traffic uses one LAN
 	moved      bell.Bell // signals that this node has taken or released an instance, or that a segment is outdated
 	silent     silentHosts
+	neighbours neighbourLister
 
 	mu          sync.Mutex
 	segments    map[string]*segment // by interface
@@ -44,6 +45,12 @@ type Scanner struct {
 	otherMACs   []string                        // the sharedMACs on LANs that carry no adverts
 	memberByMAC map[netif.MAC]string            // member names
 	hosts       map[netif.MAC]hostKind          // the hosts that were tested for being an ARP proxy
+
+	// The rest is about the interfaces of addresses with a dev of their own.
+	deadPorts     map[string]bool // each has a segment
+	sightings     map[sightingKey]ownSighting
+	peerSightings map[string][]peerSighting // by interface
+	published     []byte                    // the sightings in gossip
 }
 
 type findingKey struct {
@@ -74,7 +81,10 @@ func NewScanner(p Process, gossip Gossip, client *lan.Client, singlePath bool, l
 		unreachable: map[findingKey]*status.Stranger{},
 		memberByMAC: map[netif.MAC]string{},
 		hosts:       map[netif.MAC]hostKind{},
+		deadPorts:   map[string]bool{},
+		sightings:   map[sightingKey]ownSighting{},
 	}
+	s.neighbours = s.kernelNeighbours
 	s.setSegments(nil)
 	return s
 }
@@ -126,7 +136,7 @@ func (s *Scanner) startScans(ctx context.Context, scans map[string]context.Cance
 		if scans[g.port] == nil {
 			ctx, stop := context.WithCancel(ctx)
 			scans[g.port] = stop
-			go (&portScan{Scanner: s, port: g.port, addresses: map[lan.Target]*addressState{}, tested: map[lan.LAN]time.Time{}}).run(ctx)
+			go newPortScan(s, g.port).run(ctx)
 		}
 	}
 	for port, stop := range scans {
@@ -153,12 +163,13 @@ func (s *Scanner) segmentsOn(port string) (list []*segment) {
 func (s *Scanner) setSegments(segments map[string]*segment) {
 	round, addresses := refreshInterval, map[string]int{}
 	for _, g := range segments {
-		addresses[g.port] += len(g.vips) + len(g.holderOnly)
+		addresses[g.port] += len(g.vips) + len(g.holderOnly) + len(g.ownDev)
 		round = max(round, time.Duration(addresses[g.port])*lan.Gap)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.segments = segments
+	maps.DeleteFunc(s.deadPorts, func(dev string, _ bool) bool { return segments[dev] == nil || len(segments[dev].ownDev) == 0 })
 	s.retention = 2*round + round/4
 	for _, list := range []map[findingKey]*status.Stranger{s.duplicates, s.unreachable} {
 		maps.DeleteFunc(list, func(k findingKey, x *status.Stranger) bool {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -16,10 +17,15 @@ type segment struct {
 	dev  string       // the interface that sends the probes
 	port string       // the physical port below it
 	vips []netip.Addr // probed by their holder and its watchers
-	// holderOnly are addresses that this node holds on this interface for instances whose adverts
-	// use another one. Only this node probes them, since no other can tell which reply is the
-	// holder's.
+	// holderOnly are addresses that this node holds on this virtual interface, whose parent carries
+	// their adverts. Only this node probes them here.
 	holderOnly []netip.Addr
+	// ownDev are the addresses on this interface of instances whose adverts use another LAN, and hasOwnDev is
+	// their set. Only the holder looks for duplicates, since no other node can tell which reply is the holder's.
+	ownDev       []netip.Addr
+	hasOwnDev    map[netip.Addr]bool
+	nameBySource map[netip.Addr]string // the live members by the sources of their adverts on any LAN
+
 	instanceOf map[netip.Addr]string       // instance name by address
 	members    map[netip.Addr]string       // member name by the source address of its adverts on this LAN
 	networks   map[netip.Addr]netip.Prefix // subnet by virtual address
@@ -56,17 +62,18 @@ func (g *segment) hasMembers(six bool) bool {
 
 // unusedNear returns addresses in the subnet of a floating address that are probably unused.
 func (g *segment) unusedNear(near netip.Addr, round uint64) []netip.Addr {
-	return lan.UnusedNear(g.networks[near], round, slices.Concat(g.vips, g.holderOnly, slices.Collect(maps.Keys(g.members))))
+	return lan.UnusedNear(g.networks[near], round, slices.Concat(g.vips, g.holderOnly, g.ownDev, slices.Collect(maps.Keys(g.members))))
 }
 
 // segmentsOf returns the segments of this node by interface, without those that have no ARP.
 func segmentsOf(snap *ipc.Snapshot, view *mesh.View) map[string]*segment {
 	out := map[string]*segment{}
+	nameBySource := map[netip.Addr]string{}
 	on := func(dev string) *segment {
 		if out[dev] == nil {
 			link := lan.Link(snap, dev)
 			out[dev] = &segment{
-				dev: dev, port: lan.PortOf(&link),
+				dev: dev, port: lan.PortOf(&link), hasOwnDev: map[netip.Addr]bool{}, nameBySource: nameBySource,
 				routers: map[string][]netip.Addr{}, instanceOf: map[netip.Addr]string{},
 				members: map[netip.Addr]string{}, networks: map[netip.Addr]netip.Prefix{},
 			}
@@ -90,7 +97,10 @@ func segmentsOf(snap *ipc.Snapshot, view *mesh.View) map[string]*segment {
 			if dev == "" || dev == g.dev || !p.Addr().IsLinkLocalUnicast() && slices.Contains(i.VIPs, text) {
 				g.add(snap, &g.vips, p.Addr(), i.Name)
 			}
-			if dev != "" && dev != g.dev && dev != "lo" && i.IsMaster() {
+			if own := lan.OwnLAN(snap, g.dev, dev); own != "" && !i.Routed {
+				other := on(own)
+				other.add(snap, &other.ownDev, p.Addr(), i.Name)
+			} else if dev != "" && dev != g.dev && dev != "lo" && i.IsMaster() {
 				other := on(dev)
 				other.add(snap, &other.holderOnly, p.Addr(), i.Name)
 			}
@@ -99,11 +109,18 @@ func segmentsOf(snap *ipc.Snapshot, view *mesh.View) map[string]*segment {
 	for _, n := range ringAfter(view, "") {
 		if n.Status == mesh.Alive {
 			addRouter(snap, byInstance, n, n.UUID == view.Self)
+			for _, source := range host.AdvertSources(n) {
+				nameBySource[source.WithZone("")] = n.Name
+			}
 		}
 	}
 	maps.DeleteFunc(out, func(dev string, _ *segment) bool { return lan.Link(snap, dev).NoARP })
 	for _, g := range out {
 		slices.SortFunc(g.vips, netip.Addr.Compare)
+		for _, a := range g.ownDev {
+			instance := g.instanceOf[a]
+			g.hasOwnDev[a], g.routers[instance] = true, byInstance[instance].routers[instance]
+		}
 	}
 	return out
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// Excluded addresses are probed too. One on another LAN is probed there, by its holder.
+// Excluded addresses are probed too. One on another LAN is probed there too.
 func TestEachAddressIsProbedOnItsLAN(t *testing.T) {
 	snap := ipc.Snapshot{
 		Links: []ipc.LinkStatus{{Name: "eth0", Addrs: []string{"10.0.0.2/24"}}, {Name: "eth1", Addrs: []string{"10.1.0.2/24", "fe80::2/64"}}},
@@ -21,13 +21,13 @@ func TestEachAddressIsProbedOnItsLAN(t *testing.T) {
 		}},
 	}
 	for state, want := range map[string]string{
-		"BACKUP": "eth0 [10.0.0.100 10.0.0.101 10.1.0.100] []; ",
+		"BACKUP": "eth0 [10.0.0.100 10.0.0.101 10.1.0.100] []; eth1 [] [10.1.0.100 fe80::1]; ",
 		"MASTER": "eth0 [10.0.0.100 10.0.0.101 10.1.0.100] []; eth1 [] [10.1.0.100 fe80::1]; ",
 	} {
 		snap.Instances[0].State = state
 		segments, got := segmentsOf(&snap, &mesh.View{}), ""
 		for _, dev := range slices.Sorted(maps.Keys(segments)) {
-			got += fmt.Sprintf("%s %v %v; ", dev, segments[dev].vips, segments[dev].holderOnly)
+			got += fmt.Sprintf("%s %v %v; ", dev, segments[dev].vips, segments[dev].ownDev)
 		}
 		if got != want {
 			t.Errorf("%s: %s, want %s", state, got, want)

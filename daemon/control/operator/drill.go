@@ -120,6 +120,20 @@ func (o *Operator) breakDown(order *breakdown) error {
 	return nil
 }
 
+// findHolder returns a Watch of an instance's first address, once its holder has replied.
+func (o *Operator) findHolder(ctx context.Context, i *ipc.InstanceStatus, holder string) (*lan.Watch, error) {
+	p, address, err := o.set.Open(i)
+	if err != nil {
+		return nil, err
+	}
+	w := lan.NewWatch(p, address)
+	if err := w.Until(ctx, 4*lan.Gap, func() (bool, error) { return !w.Last.IsZero(), nil }); err != nil {
+		w.Close()
+		return nil, fmt.Errorf("nothing was done, because %s does not answer for %s on the LAN of %s: %w", holder, address, o.name(), err)
+	}
+	return w, nil
+}
+
 func (o *Operator) rehearse(ctx context.Context, order *rehearsal) (client.Drilled, error) {
 	out := client.Drilled{Way: order.Way, Instance: order.Instance, From: order.Holder}
 	snap, err := o.host.Snapshot(ctx)
@@ -133,17 +147,19 @@ func (o *Operator) rehearse(ctx context.Context, order *rehearsal) (client.Drill
 	if i.Routed {
 		return out, host.Errorf(http.StatusConflict, "nothing was done, because a cloud provider moves %s and it cannot be watched on the LAN; use --way resign", i.Name)
 	}
-	p, address, err := o.set.Open(lan.Outside(&snap, i))
+	on := lan.ByLAN(&snap, i)[0]
+	w, err := o.findHolder(ctx, on, order.Holder)
+	if home := lan.Outside(&snap, i); errors.Is(err, lan.ErrSilent) && home.Interface != on.Interface {
+		// The members may be isolated from each other on the address's LAN. Linux replies on any interface.
+		w, err = o.findHolder(ctx, home, order.Holder)
+	}
 	if err != nil {
 		return out, err
 	}
-	r := rehearsing{o: o, order: order, out: &out, w: lan.NewWatch(p, address), usual: i.Master}
+	r := rehearsing{o: o, order: order, out: &out, w: w, usual: i.Master}
 	defer r.w.Close()
 	r.advert, r.down = time.Duration(i.AdvertMS)*time.Millisecond, time.Duration(i.DownMS)*time.Millisecond
 	out.Earliest, out.Latest = r.down-r.advert, r.down
-	if err := r.w.Until(ctx, 4*lan.Gap, func() (bool, error) { return !r.w.Last.IsZero(), nil }); err != nil {
-		return out, fmt.Errorf("nothing was done, because %s does not answer for %s on the LAN of %s: %w", order.Holder, address, o.name(), err)
-	}
 	r.holder = r.w.By
 	still := stallTime(i)
 	out.Failed = time.Now()

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -30,14 +29,14 @@ func (o *Operator) watch(ctx context.Context, order *watchOrder) []client.Handed
 		if i == nil {
 			return nil // a reload has removed it
 		}
-		watched = append(watched, lan.Outside(&snap, i))
+		watched = append(watched, i)
 	}
 	if len(watched) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, stallTime(watched[0])+returnTime)
 	defer cancel()
-	await := o.watchSuccessors(ctx, watched)
+	await := o.watchSuccessors(ctx, &snap, watched)
 	return xslices.Map(order.Instances, func(name string) client.HandedOver {
 		seen := await[name]()
 		return client.HandedOver{Reached: seen.At, Silent: seen.silent}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
@@ -184,10 +183,10 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 		}
 		resign.Instances = append(resign.Instances, name)
 		if i := snap.Named(name); !i.Routed {
-			watched = append(watched, lan.Outside(snap, i))
+			watched = append(watched, i)
 		}
 	}
-	first := o.watchSuccessors(ctx, watched)
+	first := o.watchSuccessors(ctx, snap, watched)
 	if err := o.apply(ctx, resign); err != nil {
 		return nil, vrrpTimeoutError{err}
 	}

@@ -7,58 +7,55 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // sighting is what a node has heard of an instance's successor.
 type sighting struct {
-	lan.Answer        // for the first address
+	lan.Answer        // for the address that verifies a takeover
 	silent     string // an address that got no reply; empty if there is none
 }
 
 // watchSuccessors listens for the announcements of the instances' successors, once on each LAN. It is
 // listening when it returns. The result has a function for each instance's name that waits for its sighting.
-func (o *Operator) watchSuccessors(ctx context.Context, instances []*ipc.InstanceStatus) map[string]func() sighting {
+func (o *Operator) watchSuccessors(ctx context.Context, snap *ipc.Snapshot, instances []*ipc.InstanceStatus) map[string]func() sighting {
 	out := map[string]func() sighting{}
 	byLAN := map[lan.LAN][]*ipc.InstanceStatus{}
-	watched := map[string][]netip.Addr{} // by instance
+	awaits := map[lan.LAN]func(netip.Addr) lan.Answer{}
 	for _, i := range instances {
-		address, err := lan.WatchedAddress(i)
-		if err != nil {
+		if _, err := lan.WatchedAddress(i); err != nil {
 			out[i.Name] = func() sighting { return sighting{Answer: lan.Answer{Err: err}} }
 			continue
 		}
-		on := lan.Target{Dev: i.Interface, Addr: address}.LAN()
-		byLAN[on] = append(byLAN[on], i)
-		watched[i.Name] = besideFirst(i)
+		var watched []lan.Target
+		for n, part := range lan.ByLAN(snap, i) {
+			targets := xslices.Map(part.VIPPrefixes(), func(p netip.Prefix) lan.Target { return lan.Target{Dev: part.Interface, Addr: p.Addr()} })
+			// The verification covers only the first LAN. On another, the successor may never have been visible.
+			if on := targets[0].LAN(); n == 0 || (o.set.IsShared != nil && o.set.IsShared(on)) {
+				byLAN[on] = append(byLAN[on], part)
+				watched = append(watched, targets...)
+			}
+		}
+		out[i.Name] = func() sighting { return sightingOf(watched, awaits) }
 	}
-	for _, list := range byLAN {
+	for on, list := range byLAN {
 		var addresses []netip.Addr
 		for _, i := range list {
-			addresses = append(addresses, watched[i.Name]...)
+			addresses = append(addresses, xslices.Map(i.VIPPrefixes(), netip.Prefix.Addr)...)
 		}
-		await := o.watchLAN(ctx, list, addresses)
-		for _, i := range list {
-			out[i.Name] = func() sighting { return sightingOf(watched[i.Name], await) }
-		}
+		awaits[on] = o.watchLAN(ctx, list, addresses)
 	}
 	return out
 }
 
-// besideFirst returns the first address of an instance, and the other advertised ones on its interface.
-func besideFirst(i *ipc.InstanceStatus) (addresses []netip.Addr) {
-	for n, vip := range i.VIPPrefixes() {
-		if n >= len(i.Devs) || i.Devs[n] == i.Devs[0] {
-			addresses = append(addresses, vip.Addr())
+func sightingOf(watched []lan.Target, awaits map[lan.LAN]func(netip.Addr) lan.Answer) (out sighting) {
+	for n, t := range watched {
+		answer := awaits[t.LAN()](t.Addr)
+		if n == 0 {
+			out.Answer = answer
 		}
-	}
-	return addresses
-}
-
-func sightingOf(addresses []netip.Addr, await func(netip.Addr) lan.Answer) sighting {
-	out := sighting{Answer: await(addresses[0])}
-	for _, a := range addresses {
-		if errors.Is(await(a).Err, lan.ErrSilent) {
-			out.silent = a.String()
+		if errors.Is(answer.Err, lan.ErrSilent) {
+			out.silent = t.Addr.String()
 			break
 		}
 	}

@@ -16,6 +16,7 @@ const (
 	Director
 	Spread
 	Successor
+	Port
 	Sources // the number of sources
 )
 
@@ -35,6 +36,8 @@ type Rule struct {
 var Precedence = [Sources]Rule{
 	// The provider sends the clients to the successor, even if that is a last resort.
 	{Source: Successor, Name: "Successor", When: "the holder hands a cloud address over to this node", YieldsToBar: true},
+	// A manual failover must not keep an address where clients cannot reach it.
+	{Source: Port, Name: "Port", When: "the port of an address with a `dev` of its own is dead", YieldsToBar: true, GivesBackAtOnce: true},
 	{Source: Operator, Name: "Operator", When: "a manual failover, or maintenance"},
 	{Source: Trial, Name: "Trial", When: "this node has a version of the configuration on trial"},
 	// The service of an unfit instance may be down without a check that notices.

@@ -10,7 +10,7 @@ import (
 )
 
 func TestTheHigherOfTwoSourcesWins(t *testing.T) {
-	order := []Source{Successor, Operator, Trial, Unfit, Group, Cloud, Grace, Director, Spread}
+	order := []Source{Successor, Port, Operator, Trial, Unfit, Group, Cloud, Grace, Director, Spread}
 	if len(order) != int(Sources) {
 		t.Fatalf("the test ranks %d of %d sources", len(order), Sources)
 	}
@@ -23,7 +23,7 @@ func TestTheHigherOfTwoSourcesWins(t *testing.T) {
 				t.Errorf("%s beside %s gives %+v", higher, lower, got)
 			}
 			r[lower] = Override{Barred: "barred"}
-			if got, want := r.Combine(), phrase.Either(higher == Successor, r[lower], r[higher]); got != want {
+			if got, want := r.Combine(), phrase.Either(higher == Successor || higher == Port, r[lower], r[higher]); got != want {
 				t.Errorf("%s beside a bar of %s gives %+v, want %+v", higher, lower, got, want)
 			}
 		}
