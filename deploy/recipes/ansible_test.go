@@ -65,6 +65,7 @@ func TestAnsible(t *testing.T) {
 	s.run("lb1", "keepmesh status --wait 1m && keepmesh failover VI_web --to lb1")
 	s.holds(serviceAddress, "lb1")
 	s.await("lb3", "keepmesh cluster members | grep -c alive", "3")
+	s.await("lb3", "keepmesh status", "Fenced")
 	play(false)
 	play(false, "--check")
 
@@ -109,6 +110,7 @@ func TestAnsibleAddsAWitness(t *testing.T) {
 	}
 	s.awaitFirstHolder()
 	s.await("lb2", "keepmesh cluster members | grep lb1", "witness")
+	s.await("lb2", "keepmesh status", "Fenced")
 }
 
 // Ansible moves policy-rc.d to /tmp, which is another file system here, and back.
