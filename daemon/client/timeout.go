@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -81,7 +82,7 @@ func (t *limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
-	body := &limitedBody{ReadCloser: res.Body, cancel: cancel}
+	body := &limitedBody{ReadCloser: res.Body, ctx: ctx, cancel: cancel}
 	if isQuery && !r.URL.Query().Has("follow") {
 		body.timer, body.limit = timer, limit
 	}
@@ -92,6 +93,7 @@ func (t *limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // limitedBody fails if a single Read takes too long. The time that its reader spends does not count.
 type limitedBody struct {
 	io.ReadCloser
+	ctx    context.Context // of the request
 	cancel context.CancelCauseFunc
 	timer  *time.Timer // cancels the request; nil for a stream that may be idle
 	limit  time.Duration
@@ -103,8 +105,9 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 		defer b.timer.Stop()
 	}
 	n, err := b.ReadCloser.Read(p)
-	if _, isTimeout := err.(timeoutError); isTimeout {
-		err = noReplyError{fmt.Errorf("the daemon's reply is incomplete: %w", err)}
+	// The transport may report only that it has closed the connection.
+	if cause := context.Cause(b.ctx); err != nil && !errors.Is(err, io.EOF) && errors.Is(cause, context.DeadlineExceeded) {
+		err = noReplyError{fmt.Errorf("the daemon's reply is incomplete: %w", cause)}
 	}
 	return n, err
 }
