@@ -69,7 +69,22 @@ func (c *Pusher) electorate() (e electorate) {
 			e.hasUnnamed = true
 		}
 	}
+	if e.votes < status.FencingVotes && string(state.KV[policyKey].Value) == config.PolicyQuorum {
+		e.votes += c.successors(&state, e.members)
+	}
 	return e
+}
+
+// successors counts the voters that are about to be admitted. The leader removes the previous identity of a
+// reset or reinstalled node first, which must not end the fence.
+func (c *Pusher) successors(state *consensus.State, members []consensus.Server) (count int) {
+	for _, n := range c.host.Members() {
+		isMember := slices.ContainsFunc(members, func(s consensus.Server) bool { return s.UUID == n.UUID })
+		if !isMember && !state.Removed[n.UUID] && n.Role != mesh.Observer && n.Consensus.ClusterID == consensus.Blank {
+			count++
+		}
+	}
+	return count
 }
 
 func (e *electorate) mayFence() bool { return e.votes >= status.FencingVotes && len(e.declining) == 0 }

@@ -66,6 +66,19 @@ func TestOneFileDeclinesTheDefaultFenceEvenWhileItsNodeIsDown(t *testing.T) {
 	})
 }
 
+func TestDefaultFenceOutlastsAResetButNotARemoval(t *testing.T) {
+	play(t, 3, func(_ *testing.T, w *world) {
+		w.names("", w.nodes...)
+		w.agrees(config.PolicyQuorum, "with three members")
+		w.mu.Lock()
+		w.nodes[2].isUnlisted = true
+		w.mu.Unlock()
+		w.agrees(config.PolicyQuorum, "while the third waits for its admission")
+		w.nodes[2].power(false)
+		w.agrees(config.PolicyAvailability, "with two members")
+	})
+}
+
 func TestPairDoesNotFenceByDefault(t *testing.T) {
 	play(t, 2, func(_ *testing.T, w *world) {
 		w.names("", w.nodes...)

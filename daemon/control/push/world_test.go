@@ -89,6 +89,7 @@ type node struct {
 	mistakes     []string
 	fault        bool     // its instance is in FAULT
 	unanswered   []string // the voters that do not reply to its pings
+	isUnlisted   bool     // the log does not have it as a member yet
 	isLinkDown   bool     // its eth0 has no carrier
 	events       []string
 	alarms       map[string]status.Alarm
@@ -390,6 +391,9 @@ func (n *node) view() mesh.View {
 		m := mesh.Node{UUID: "id-" + x.name, Name: x.name, Addr: x.addr, Role: mesh.Voter, Status: mesh.Alive, Consensus: mesh.Consensus{Protocol: 1, Bootstrapped: !x.isBlank}}
 		if x.off || x != n && (x.cut || n.cut) || !x.died.IsZero() && time.Since(x.died) > 6*time.Second {
 			m.Status = mesh.Dead
+		}
+		if x.isUnlisted {
+			m.Consensus.ClusterID = consensus.Blank
 		}
 		if x.old {
 			m.Consensus.Protocol = 0
