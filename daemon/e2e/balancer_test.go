@@ -99,7 +99,7 @@ func (f *fleet) onlyAt(holder string) {
 // the new holder and no other node.
 func TestBalancerFollowsTheHolder(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, conf: func(_ int, text string) string {
 		return edit(t, text, "    advert_int", "    nopreempt\n    advert_int")
 	}, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    probe_listen 0.0.0.0:"+probePort+" "+fleetVIP+"\n    data_dir")

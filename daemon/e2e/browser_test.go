@@ -336,7 +336,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	f.powerOff(first)
 	b.shows("#held .good", "n2")
 	b.shows("#alarms", "Check whether n1 is powered off")
-	b.shows("#h-alarms.warn", "Served and redundant. n1 is unreachable")
+	b.shows("#h-alarms.warn", "Served without a spare: n1 is")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
 	b.shows("#events", "BACKUP -> MASTER: no answer")
 	b.satisfies("[...$('events').querySelectorAll('time')].map(x => Date.parse(x.title)).every((at, n, all) => !n || at <= all[n - 1])")

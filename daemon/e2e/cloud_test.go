@@ -227,7 +227,7 @@ func TestSlowMoveDelaysNoOtherAddress(t *testing.T) {
 	t.Parallel()
 	const other = "10.9.0.101"
 	priorities := strings.NewReplacer(fleetName, "VI_2", "virtual_router_id 51", "virtual_router_id 52", cloudVIP, other, "priority 200", "priority 150", "priority 150", "priority 200")
-	c := newCloudFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
+	c := newCloudFleet(t, fleetOptions{unfenced: true, advert: fast, conf: func(_ int, text string) string {
 		return text + priorities.Replace(text[strings.Index(text, "vrrp_instance"):])
 	}})
 	c.run(c.client, "ip", "route", "add", other, "via", cloudRouter)

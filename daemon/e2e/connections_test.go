@@ -94,7 +94,7 @@ func TestWaitingClientsAreReset(t *testing.T) {
 
 func TestWorkingConnectionsStay(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: "0.3", conf: withEndConnections()})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: "0.3", conf: withEndConnections()})
 	n1, n2, client := f.node(1), f.node(2), f.hostNamed("client")
 	var server echoServer
 	f.echo(n1.Host, "tcp", ":4000", &server)
@@ -232,7 +232,7 @@ func TestConnectionsEndAfterFaults(t *testing.T) {
 func TestConnectionsEndInACloud(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root) // for the gate
-	c := newCloudFleet(t, fleetOptions{advert: "0.3", conf: withEndConnections()})
+	c := newCloudFleet(t, fleetOptions{unfenced: true, advert: "0.3", conf: withEndConnections()})
 	n1, n2 := c.node(1), c.node(2)
 	var server echoServer
 	for _, m := range c.nodes {
@@ -271,7 +271,7 @@ func TestConnectionsEndInACloud(t *testing.T) {
 // The holder has served the clients throughout.
 func TestReturningBackupResetsNothing(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{conf: withEndConnections("use_vmac")})
+	f := newFleet(t, fleetOptions{unfenced: true, conf: withEndConnections("use_vmac")})
 	n1, n2 := f.node(1), f.node(2)
 	var server echoServer
 	f.echo(n1.Host, "tcp", ":4000", &server)

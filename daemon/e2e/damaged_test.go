@@ -10,7 +10,7 @@ import (
 func TestDamagedFileCostsNoAddress(t *testing.T) {
 	t.Parallel()
 	const data, saved = "/var/lib/keepmesh", "/var/lib/saved"
-	f := newFleet(t, fleetOptions{advert: fast})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast})
 	f.startAll()
 	f.pushed(f.node(1), strings.Replace(pushText("    version 3", second+"/24"), "advert_int 1", "advert_int 0.1", 1), "--now")
 	f.holds(second, "n1")

@@ -20,7 +20,7 @@ func TestDuplicateIPIsReported(t *testing.T) {
 		more = fmt.Sprintf("virtual_ipaddress_excluded {\n%s/64\n%s\n}\nvirtual_ipaddress {", excluded, more)
 		return strings.NewReplacer("virtual_ipaddress {", more, fleetVIP+"/24", fleetVIP+"/24\n"+beside+"/24 dev eth1").Replace(text)
 	}
-	f := newFleet(t, fleetOptions{apart: true, conf: func(n int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, apart: true, conf: func(n int, text string) string {
 		if n == 3 {
 			return conf(text, "") + "vrrp_instance VI_own {\ninterface eth0\nvirtual_router_id 99\nvirtual_ipaddress {\n" + shared + "/24\n}\n}\n"
 		}

@@ -260,7 +260,7 @@ func TestQuorumOfOneInstance(t *testing.T) {
 	policy := func(text string) string {
 		return strings.Replace(text, "    virtual_router_id", "    #keepmesh: fencing_policy quorum\n    virtual_router_id", 1)
 	}
-	f := newFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, conf: func(n int, text string) string {
 		free := strings.NewReplacer(fleetName, "VI_2", fmt.Sprintf("virtual_router_id %d", fleetVRID), "virtual_router_id 52", fleetVIP, "10.7.0.101").
 			Replace(text[strings.Index(text, "vrrp_instance"):])
 		if n < 3 {

@@ -69,8 +69,8 @@ func TestRemoveNode(t *testing.T) {
 	if code, text := f.cli(f.node(1), "cluster", "remove", "--yes", "n2"); code == 0 || !strings.Contains(text, "no majority") {
 		t.Errorf("removing the last spare exits with %d: %s", code, text)
 	}
-	code, text := f.cli(f.node(1), "cluster", "remove", "n3")
-	if want := "before: the cluster cannot tolerate a failure\nn3 is removed\nafter:  the cluster cannot tolerate a failure\n"; code != 0 || !strings.HasPrefix(text, want) || !strings.Contains(text, "keepmesh cluster keys rotate") {
+	code, text := f.cli(f.node(1), "cluster", "remove", "--yes", "n3")
+	if want := "before: the cluster cannot tolerate a failure\nn3 is removed\nafter:  the cluster cannot tolerate a failure\n"; code != 0 || !strings.Contains(text, want) || !strings.Contains(text, "keepmesh cluster keys rotate") {
 		t.Errorf("remove exits with %d: %s", code, text)
 	}
 	f.cluster(f.node(2), "have two voters", func(s *statusOf) bool { return s.Quorum.Have && s.Quorum.Voters == 2 })
@@ -143,7 +143,7 @@ func TestResetNodeWithAnOutdatedKeyRejoins(t *testing.T) {
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
 	m := f.node(3)
-	f.mustCLI(f.node(1), "cluster", "remove", "n3")
+	f.mustCLI(f.node(1), "cluster", "remove", "--yes", "n3")
 	f.cluster(m, "know that it was removed", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "removed") })
 	f.mustCLI(f.node(1), "cluster", "keys", "rotate")
 	code, text := f.cli(m, "cluster", "reset")
