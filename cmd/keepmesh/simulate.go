@@ -218,8 +218,10 @@ func remark(step int, i *whatif.Instance) string {
 	return strings.Join(out, ", ")
 }
 
+// lasting rounds a positive time to 10 ms, but not to 0.
 func lasting(ms int64) string {
-	return (time.Duration(ms) * time.Millisecond).Round(10 * time.Millisecond).String()
+	const step = 10 * time.Millisecond
+	return max(step, (time.Duration(ms) * time.Millisecond).Round(step)).String()
 }
 
 // running asks the daemon for the cluster's nodes, their configurations and their state. A daemon

@@ -96,7 +96,7 @@ func TestInviteAndJoin(t *testing.T) {
 }
 
 // Two nodes of three are lost for good. The survivor explains what blocks an invitation, asks the
-// operator for confirmation on a terminal, and admits a new host. The address is held throughout.
+// operator for confirmation on a terminal, and admits a new host. The address is held from the answer on.
 func TestSurvivorWithoutAMajorityInvites(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{nodes: 4, advert: fast, expect: 3})
@@ -107,8 +107,7 @@ func TestSurvivorWithoutAMajorityInvites(t *testing.T) {
 	f.powerOff(f.node(1))
 	f.powerOff(f.node(3))
 	half := f.node(2)
-	f.holds(fleetVIP, "n2")
-	from := lab.Now()
+	f.cluster(half, "have no quorum", func(s *statusOf) bool { return !s.Quorum.Have && s.Quorum.Alive == 1 })
 	if code, text := f.cli(half, "cluster", "invite"); code != 1 || !strings.Contains(text, "`keepmesh cluster recover`") {
 		t.Errorf("without a terminal invite exits with %d: %s", code, text)
 	}
@@ -117,6 +116,8 @@ func TestSurvivorWithoutAMajorityInvites(t *testing.T) {
 	if code != 0 || line == "" || !strings.Contains(text, "unreachable") {
 		t.Fatalf("with the answer yes it exits with %d: %s", code, text)
 	}
+	f.holds(fleetVIP, "n2")
+	from := lab.Now()
 	f.start(late)
 	f.inState(late.Host, fleetName, "BACKUP")
 	f.mustCLI(late, append(strings.Fields(line)[1:], "--name", "n4")...)

@@ -119,12 +119,12 @@ func TestMeshStatusHasEveryKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		i := found(&s)
-		if s.Node != m.Name() || s.Cluster != "edge" || i == nil || i.Owner != "n1" || i.Fencing.Policy != "availability" ||
+		if s.Node != m.Name() || s.Cluster != "edge" || i == nil || i.Owner != "n1" || i.Fencing.Policy != "quorum" ||
 			s.Quorum.Voters != 3 || s.Quorum.Alive != 3 || s.Quorum.FailureTolerance != 1 || len(s.Members) != 3 {
 			t.Errorf("%s answers %s", m.Name(), brief(&s))
 		}
 		code, text = f.cli(m, "status")
-		if code != 0 || !regexp.MustCompile(`Not fenced. edge: 3 of 3 nodes, quorum held`).MatchString(text) {
+		if code != 0 || !regexp.MustCompile(`Fenced. edge: 3 of 3 nodes, quorum held`).MatchString(text) {
 			t.Errorf("status on %s prints, with code %d:\n%s", m.Name(), code, text)
 		}
 		code, text = f.cli(m, "explain", fleetName)
@@ -189,7 +189,7 @@ func TestMeshLateFourthNodeJoins(t *testing.T) {
 // reports that there is no quorum.
 func TestMeshStatusWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast})
 	f.startAll()
 	f.pass(3 * time.Second) // let gossip spread each node's state
 	f.powerOff(f.node(1))

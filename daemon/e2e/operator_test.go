@@ -197,7 +197,7 @@ func TestSimulateKnowsTheConfigurationOfANodeThatIsOff(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
-	want := regexp.MustCompile(`^initially\n  n1 is off\n  VI_1  n2\nn1 starts\n  VI_1  n1\n$`)
+	want := regexp.MustCompile(`^initially\n  n1 is off\n  VI_1  n2\nn1 starts\n  VI_1  n1  without a holder for 10ms\n$`)
 	answers := func() {
 		t.Helper()
 		f.powerOff(f.node(1))

@@ -160,7 +160,7 @@ const advertSize = 110
 // alone vetoes the takeover.
 func TestPeerLinkVetoedByTheHoldersAnswerAlone(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast})
 	f.startAll()
 	port, err := f.node(1).Port("eth0")
 	if err != nil {
@@ -219,7 +219,7 @@ func TestPeerLinkVetoedByTheHoldersAdvertsAlone(t *testing.T) {
 // over the mesh, it releases the address despite its priority. It returns once it can send again.
 func TestPeerLinkStalledHolderWhoseKernelRefusesItsAdverts(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast})
 	f.startAll()
 	f.run(f.node(1).Host, "nft", "table ip wedge { chain c { type filter hook output priority 0; ip protocol 112 drop; }; }")
 	at := lab.Now()

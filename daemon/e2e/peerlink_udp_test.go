@@ -125,7 +125,7 @@ func TestUDPWithoutAMeshSaysWhatIsMissing(t *testing.T) {
 // protocol 112 blocked, only its backup takes over.
 func TestAdvertTransportLANIsPlainVRRP(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, conf: func(_ int, text string) string {
 		plain := text[strings.Index(text, "vrrp_instance"):]
 		plain = edit(t, plain, fleetName, "VI_lan", "virtual_router_id 51", "virtual_router_id 52", fleetVIP, "10.7.0.101",
 			"    state BACKUP", "    state BACKUP\n    advert_transport lan")

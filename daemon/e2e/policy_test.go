@@ -9,9 +9,9 @@ import (
 // files agree.
 func TestFencingPolicyIsTheSameOnAllNodes(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{mesh: func(n int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, mesh: func(n int, text string) string {
 		if n == 3 {
-			return underQuorum("")(n, text)
+			return edit(t, text, "policy availability", "policy quorum")
 		}
 		return text
 	}})
@@ -40,8 +40,7 @@ func TestFencingPolicyIsTheSameOnAllNodes(t *testing.T) {
 	says("report it after a restart too", true)
 	goesBy("availability")
 	for _, m := range f.nodes[:2] {
-		m.mesh = underQuorum("")(0, m.mesh)
-		f.rewrite(m, "cluster_name edge", "cluster_name edge")
+		f.rewrite(m, "policy availability", "policy quorum")
 	}
 	goesBy("quorum")
 	says("clear the alarm", false)

@@ -10,7 +10,7 @@ import (
 // own configuration differs.
 func TestSyncGroupIsKnownToAllNodes(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{})
+	f := newFleet(t, fleetOptions{unfenced: true})
 	f.startAll()
 	text := pushText("") + strings.NewReplacer(fleetName, "VI_2", "virtual_router_id 51", "virtual_router_id 52", fleetVIP, second).Replace(pushText(""))
 	f.pushed(f.node(1), text+"vrrp_sync_group G {\n    group {\n        VI_1\n        VI_2\n    }\n}\n", "--now")

@@ -43,7 +43,7 @@ func TestNodeMissesTheCommitOfAVersion(t *testing.T) {
 // to the LAN before the mesh reaches it, and yields the address to the new holder.
 func TestNodeComesBackToTheLANAlone(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{})
+	f := newFleet(t, fleetOptions{unfenced: true})
 	f.startAll()
 	f.pushed(f.node(1), pushText(""), "--now")
 	f.holds(fleetVIP, "n1")

@@ -35,7 +35,8 @@ type DefaultFence struct {
 // fenceEndWarning says that the removal of a node would end the default fence of some addresses, or is empty.
 func (s *Status) fenceEndWarning(node string) string {
 	f := &s.DefaultFence
-	if f.State != FenceActive || !f.HasUnnamed || f.Votes > FencingVotes {
+	canRemove := s.Quorum.Alive > s.Quorum.Voters/2 // otherwise the removal fails with its own message
+	if f.State != FenceActive || !f.HasUnnamed || f.Votes > FencingVotes || !canRemove {
 		return ""
 	}
 	for _, m := range s.AllMembers() {

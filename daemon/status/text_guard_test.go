@@ -32,7 +32,16 @@ func TestWarningsBeforeAStopOrARemoval(t *testing.T) {
 		s.Members = []Member{{Name: "lb2", Role: "voter", Status: MemberAlive}, {Name: "lb4", Role: role, Status: state}}
 		return s
 	}
+	byDefault := func(alive int) *Status {
+		s := witnessed()
+		s.Quorum = Quorum{Voters: 3, Alive: alive}
+		s.Members = []Member{{Name: "w", Role: "witness"}}
+		s.DefaultFence = DefaultFence{State: FenceActive, Votes: 3, HasUnnamed: true}
+		return s
+	}
 	for name, c := range map[string]struct{ got, want string }{
+		"remove the third vote":         {byDefault(3).RemovalWarning("w"), "the cluster would no longer be fenced without w"},
+		"remove it without a quorum":    {byDefault(1).fenceEndWarning("w"), ""},
 		"stop a backup":                 {witnessed().StopWarning("lb2"), ""},
 		"stop it with a dead witness":   {deadWitness.StopWarning("lb2"), lost + " if lb2 stops. Cause: w is down"},
 		"stop the dead witness":         {deadWitness.StopWarning("w"), ""},
@@ -54,6 +63,19 @@ func TestWarningsBeforeAStopOrARemoval(t *testing.T) {
 	} {
 		if !strings.HasPrefix(c.got, c.want) || (c.got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, c.got, c.want)
+		}
+	}
+}
+
+func TestRemovalOfAReplacedIdentity(t *testing.T) {
+	s := Status{Members: []Member{
+		{Name: "lb1", UUID: "old", Status: MemberLeft, Role: "voter"}, {Name: "lb1", UUID: "new", Status: MemberAlive, Role: "voter"},
+		{Name: "lb2", Status: MemberDead, Role: "voter"},
+		{Name: "lb3", Status: MemberDead, Role: "voter"}, {Name: "lb3", Status: MemberAlive, Role: "observer"},
+	}}
+	for node, want := range map[string]bool{"lb1": true, "old": true, "new": false, "lb2": false, "lb3": false} {
+		if got := s.NamesReplacedIdentity(node); got != want {
+			t.Errorf("%s: got %t", node, got)
 		}
 	}
 }
