@@ -10,7 +10,7 @@ func TestRemovedHolderHandsOverFirst(t *testing.T) {
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
 	holder, other := f.node(1), f.node(2)
-	code, text := f.cli(other, "cluster", "remove", "n1")
+	code, text := f.cli(other, "cluster", "remove", "--yes", "n1")
 	if code != 0 || !strings.Contains(text, fleetName+": n1 released the address") {
 		t.Fatalf("remove exits with %d: %s", code, text)
 	}

@@ -6,7 +6,7 @@ import "testing"
 func TestPoolLeavesFailedHoldersWhileTheMeshIsCut(t *testing.T) {
 	t.Parallel()
 	conf := edit(t, poolConf(t, "spread", "preempt_delay 2"), "fall 2", "fall 1\n    weight -20")
-	f := newPoolFleet(t, conf)
+	f := startPoolFleet(newFleet(t, fleetOptions{unfenced: true, conf: func(int, string) string { return conf }}))
 	f.even()
 	f.cutMesh()
 	f.web[f.node(1)].Close()

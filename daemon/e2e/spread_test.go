@@ -36,7 +36,12 @@ func poolConf(t *testing.T, lines ...string) string {
 
 func newPoolFleet(t *testing.T, conf string) *poolFleet {
 	t.Helper()
-	f := &poolFleet{newFleet(t, fleetOptions{conf: func(int, string) string { return conf }}), map[*member]net.Listener{}}
+	return startPoolFleet(newFleet(t, fleetOptions{conf: func(int, string) string { return conf }}))
+}
+
+func startPoolFleet(nodes *fleet) *poolFleet {
+	nodes.t.Helper()
+	f := &poolFleet{nodes, map[*member]net.Listener{}}
 	for _, m := range f.nodes {
 		f.notifyLog(m.Host)
 		f.serve(m)
