@@ -213,7 +213,7 @@ func followAdvisedCommands(t *testing.T) {
 			t.Errorf("no test case triggers %q (%s): add one", way.Command, way.About)
 		}
 	}
-	f := newFleet(t, fleetOptions{conf: adviceConf, mesh: func(n int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, conf: adviceConf, mesh: func(n int, text string) string {
 		if n > 1 {
 			return text
 		}

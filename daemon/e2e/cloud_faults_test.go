@@ -58,6 +58,7 @@ type cloudFault struct {
 	name  string
 	quick string // the kind for which it is fast enough to run outside the soak
 	moves bool   // only where a provider moves the address
+	alone bool   // one of three nodes has to serve, which needs the policy availability
 	mesh  func(n int, text string) string
 	conf  func(n int, text string) string
 	do    func(c *cloudFleet)
@@ -160,7 +161,7 @@ var cloudFaults = []cloudFault{
 		c.stop(c.node(1).proc)
 		c.served("n2")
 	}},
-	{name: "a pair loses one node", quick: "probe port", do: func(c *cloudFleet) {
+	{name: "a pair loses one node", quick: "probe port", alone: true, do: func(c *cloudFleet) {
 		c.powerOff(c.node(3))
 		c.powerOff(c.node(1))
 		c.served("n2")
@@ -285,7 +286,7 @@ func TestCloudFaults(t *testing.T) {
 			}
 			t.Run(fmt.Sprintf("%s/%s", kind, f.name), func(t *testing.T) {
 				t.Parallel()
-				opt := fleetOptions{advert: "1", mesh: f.mesh, conf: f.conf}
+				opt := fleetOptions{advert: "1", unfenced: f.alone, mesh: f.mesh, conf: f.conf}
 				if !all {
 					opt.advert = fast
 				}

@@ -23,7 +23,7 @@ var providerOutages = []cloudFault{
 		c.killAPI()
 		c.pauseHolder()
 	}},
-	{name: "refused moves, a dead backup, and the holder pauses", quick: "aws", moves: true, do: func(c *cloudFleet) {
+	{name: "refused moves, a dead backup, and the holder pauses", quick: "aws", moves: true, alone: true, do: func(c *cloudFleet) {
 		c.refuseMoves()
 		c.powerOff(c.node(3))
 		c.pauseHolder()

@@ -24,22 +24,22 @@ type incident struct {
 
 var incidents = []incident{
 	{"SIGTERM", func(f *fleet, m *member) { f.signal(m.proc, syscall.SIGTERM) }, false, `resigned`},
-	{"power lost", func(f *fleet, m *member) { f.powerOff(m) }, true, `no (answer|advert).*n1 is unreachable`},
+	{"power lost", func(f *fleet, m *member) { f.powerOff(m) }, true, `(no answer|no advert|its lease has expired).*n1 is unreachable`},
 	{"SIGKILL to all processes", func(f *fleet, m *member) {
 		f.every(m, syscall.SIGSTOP) // so that none resigns while the others die
 		f.every(m, syscall.SIGKILL)
-	}, true, `(no answer|no advert|resigned).*n1 is unreachable`},
-	{"SIGSTOP to all processes", func(f *fleet, m *member) { f.every(m, syscall.SIGSTOP) }, true, `no (answer|advert).*n1 is unreachable`},
+	}, true, `(no answer|no advert|its lease has expired|resigned).*n1 is unreachable`},
+	{"SIGSTOP to all processes", func(f *fleet, m *member) { f.every(m, syscall.SIGSTOP) }, true, `(no answer|no advert|its lease has expired).*n1 is unreachable`},
 	{"carrier lost", func(f *fleet, m *member) {
 		if _, err := m.CarrierDown("eth0"); err != nil {
 			f.t.Fatal(err)
 		}
-	}, true, `no (answer|advert).*n1 is unreachable`},
+	}, true, `(no answer|no advert|its lease has expired).*n1 is unreachable`},
 	{"port blackholed", func(f *fleet, m *member) {
 		if _, err := m.Blackhole(deadline(f.t, waitTimeout), "eth0"); err != nil {
 			f.t.Fatal(err)
 		}
-	}, true, `no (answer|advert).*n1 is unreachable`},
+	}, true, `(no answer|no advert|its lease has expired).*n1 is unreachable`},
 }
 
 // every sends a signal to all processes of a host's daemon.

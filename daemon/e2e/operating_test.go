@@ -63,7 +63,8 @@ func (f *fleet) do(s step, token *string) string {
 	var all strings.Builder
 	for _, m := range on {
 		words := strings.Fields(strings.NewReplacer("lb", "n", "TOKEN", *token).Replace(s.command))
-		if strings.HasPrefix(s.command, "keepmesh config push") {
+		endsTheFence := strings.HasPrefix(s.command, "keepmesh cluster remove") && len(f.nodes) == 3
+		if strings.HasPrefix(s.command, "keepmesh config push") || endsTheFence {
 			words = append(words, "--yes") // the reader agrees
 		}
 		switch {
