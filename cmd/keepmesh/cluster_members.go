@@ -87,8 +87,8 @@ func proposeRemoval(cmd *cobra.Command, node string, isAccepted bool) (proposal,
 	if err != nil {
 		return proposal{}, err
 	}
-	if s.NamesReplacedIdentity(node) {
-		return proposal{}, nil
+	if slices.Contains(s.Reinstalled, node) {
+		return proposal{}, nil // only its former identity goes
 	}
 	if at := slices.IndexFunc(s.Members, func(m status.Member) bool { return m.UUID == node }); at >= 0 {
 		node = s.Members[at].Name

@@ -104,6 +104,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		}
 		in.OtherClusters = xslices.Map(m.InOtherClusters(), func(p consensus.Peer) string { return p.Name })
 		in.Returned = m.Returned(diagnose.RejoinTime)
+		in.Reinstalled = reinstalled(in.Members, voting.Servers)
 		in.Absent = stoppedMembers(view, in.Voters)
 		if head, ok := m.pusher.Head(); ok {
 			in.Push = runningPush(&head)
@@ -116,6 +117,17 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 	}
 	in.Now = time.Now()
 	return in
+}
+
+// reinstalled names the running members that may vote, and that share their name with a server that is down.
+func reinstalled(members []status.Member, servers []consensus.Server) (names []string) {
+	for _, m := range members {
+		isFormer := func(s consensus.Server) bool { return s.Name == m.Name && s.UUID != m.UUID && !s.Alive }
+		if m.Status == status.MemberAlive && m.Role != status.RoleObserver && slices.ContainsFunc(servers, isFormer) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // lostBind returns the first bind address if this host has none of them, as after it was renumbered.

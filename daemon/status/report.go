@@ -120,6 +120,8 @@ type Status struct {
 	Absent []string `json:"absent,omitempty"`
 	// AbsentMembers describes the same nodes, as far as the cluster has stored them.
 	AbsentMembers []Member `json:"absent_members,omitempty"`
+	// Reinstalled names the members that may vote, and whose former identity is still in the cluster.
+	Reinstalled []string `json:"reinstalled,omitempty"`
 	// Maintenance and Holds are the current requests of operators.
 	Maintenance []Maintenance `json:"maintenance"`
 	Holds       []Hold        `json:"holds"`

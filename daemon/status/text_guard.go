@@ -71,17 +71,6 @@ func (s *Status) RemovalWarning(node string) string {
 	return cmp.Or(spare, fenceEnd)
 }
 
-// NamesReplacedIdentity reports whether the removal of a node, given by its name or UUID, takes only the former
-// identity of a reinstalled host, which runs and may vote under the same name.
-func (s *Status) NamesReplacedIdentity(node string) bool {
-	members := s.AllMembers()
-	return slices.ContainsFunc(members, func(former Member) bool {
-		isGone := former.Status == MemberDead || former.Status == MemberLeft
-		isReplaced := slices.ContainsFunc(members, func(m Member) bool { return m.Name == former.Name && m.mayVote() })
-		return (former.Name == node || former.UUID == node) && isGone && isReplaced
-	})
-}
-
 // spareWarning is the part of RemovalWarning about the instances that stay served. backups counts the remaining ones.
 func (s *Status) spareWarning(node string, backups func(*Instance) int) string {
 	_, tolerance, hasLeases := s.Tolerance(node)

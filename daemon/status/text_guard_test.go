@@ -67,19 +67,6 @@ func TestWarningsBeforeAStopOrARemoval(t *testing.T) {
 	}
 }
 
-func TestRemovalOfAReplacedIdentity(t *testing.T) {
-	s := Status{Members: []Member{
-		{Name: "lb1", UUID: "old", Status: MemberLeft, Role: "voter"}, {Name: "lb1", UUID: "new", Status: MemberAlive, Role: "voter"},
-		{Name: "lb2", Status: MemberDead, Role: "voter"},
-		{Name: "lb3", Status: MemberDead, Role: "voter"}, {Name: "lb3", Status: MemberAlive, Role: "observer"},
-	}}
-	for node, want := range map[string]bool{"lb1": true, "old": true, "new": false, "lb2": false, "lb3": false} {
-		if got := s.NamesReplacedIdentity(node); got != want {
-			t.Errorf("%s: got %t", node, got)
-		}
-	}
-}
-
 func TestWarningBeforeADrain(t *testing.T) {
 	server := func(address string, isAlive bool) RealServer {
 		return RealServer{Name: "[" + address + "]:tcp:80", Address: address + ":80", Alive: isAlive, InTable: true, EffectiveWeight: 1}

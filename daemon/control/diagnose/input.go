@@ -36,6 +36,8 @@ type Input struct {
 	LostBind netip.Addr
 	// OtherClusters names the nodes that belong to another Raft cluster of the same name.
 	OtherClusters []string
+	// Reinstalled is copied to the status.
+	Reinstalled []string
 	// Returned names the members that gossip has found again within RejoinTime.
 	Returned []string
 	// Leaderless is how long the queried node has not heard a Raft leader; 0 if it is the leader.
