@@ -44,8 +44,8 @@ func (s *policyStart) adopt(n int) {
 	}
 }
 
-// checkUndisturbed fails unless lb1 has held without a gap since the given time, and now has a lease.
-func (s *policyStart) checkUndisturbed(since time.Duration) {
+// checkUnmoved fails unless lb1 has held alone and without a gap since the given time.
+func (s *policyStart) checkUnmoved(since time.Duration) {
 	s.t.Helper()
 	pass(s.t, s.Cluster, 15*time.Second)
 	for _, x := range s.Shifts(since) {
@@ -53,6 +53,12 @@ func (s *policyStart) checkUndisturbed(since time.Duration) {
 			s.t.Errorf("held by %v from %v to %v", x.Nodes, x.From-since, x.To-since)
 		}
 	}
+}
+
+// checkUndisturbed also fails unless lb1 now has a lease.
+func (s *policyStart) checkUndisturbed(since time.Duration) {
+	s.t.Helper()
+	s.checkUnmoved(since)
 	p := s.nodes[0].process
 	if _, ok := p.speaker.Quorum.Lease(p.clock(), p.ids[0]); !ok {
 		s.t.Error("lb1 has no lease")
@@ -72,6 +78,26 @@ func TestQuorumBeginsOnOneNodeAfterAnother(t *testing.T) {
 							pass(t, s.Cluster, apart)
 						}
 						s.checkUndisturbed(since)
+					})
+				}
+			}
+		}
+	}
+}
+
+func TestQuorumEndsOnOneNodeAfterAnother(t *testing.T) {
+	for _, policies := range [][2]string{{"quorum", "availability"}, {"quick", "pair"}, {"quick", "availability"}} {
+		for _, hasWitness := range []bool{false, true} {
+			for _, order := range [][]int{{0, 1, 2}, {1, 2, 0}, {1, 0, 2}} {
+				for _, apart := range []time.Duration{0, 200 * time.Millisecond, 8 * time.Second} {
+					t.Run(fmt.Sprint(policies, hasWitness, order, apart), func(t *testing.T) {
+						s := newPolicyStart(t, policies[0], policies[1], hasWitness)
+						since := s.Now()
+						for _, n := range order {
+							s.adopt(n)
+							pass(t, s.Cluster, apart)
+						}
+						s.checkUnmoved(since)
 					})
 				}
 			}

@@ -345,6 +345,16 @@ func (h *Holder) Release(now vrrp.Instant, id ID) {
 	}
 }
 
+// Abandon gives up a group whose addresses stay on this node without a lease. The voters are not told, because
+// a release would invite the backups to take over. Their promises expire.
+func (h *Holder) Abandon(now vrrp.Instant, id ID) {
+	earlier := len(h.freed)
+	h.Release(now, id)
+	for _, p := range h.freed[earlier:] {
+		p.pending = 0
+	}
+}
+
 func (h *Holder) free(now vrrp.Instant, p *part) {
 	h.steady = 0
 	h.grants.Release(uint64(p.address))

@@ -94,11 +94,7 @@ func (q *Quorum) assignGroups(now vrrp.Instant) {
 	}
 	q.detachHandovers(now, next, belongs)
 	q.holder.Regroup(belongs)
-	for _, g := range q.groups {
-		if g != nil && q.holder.Has(g.id) && (int(g.id) >= len(next) || next[g.id] == nil) {
-			q.holder.Release(now, g.id)
-		}
-	}
+	q.dropLeases(now, next)
 	q.groups = next
 	q.long = timing.LongDuration(shortest)
 	q.durationsStale = true
@@ -134,6 +130,26 @@ func (q *Quorum) assignGroups(now vrrp.Instant) {
 		}
 	}
 	q.needsFlush = true
+}
+
+// dropLeases gives up the leases of the groups that a new configuration does not have. If their addresses stay
+// here, backups that are still under the quorum policy must not see a release or a silent holder.
+func (q *Quorum) dropLeases(now vrrp.Instant, next []*leaseGroup) {
+	holdsOn := func(in *instance) bool { return in.Holds && q.instances.lookup(in.ID) == in && !q.governs(in) }
+	hasAbandoned := false
+	for _, g := range q.groups {
+		switch {
+		case g == nil || !q.holder.Has(g.id) || (int(g.id) < len(next) && next[g.id] != nil):
+		case !q.standalone && slices.ContainsFunc(g.instances, holdsOn):
+			q.holder.Abandon(now, g.id)
+			hasAbandoned = true
+		default:
+			q.holder.Release(now, g.id)
+		}
+	}
+	if hasAbandoned && q.holder.Idle() {
+		q.announceEndOfRenewals()
+	}
 }
 
 // firstClaimGrace is how long a holder that comes under the quorum policy waits for its first lease. Its

@@ -40,6 +40,16 @@ func (q *Quorum) sendHeartbeats(now vrrp.Instant, renews bool) {
 	}
 }
 
+// announceEndOfRenewals sends all routers a heartbeat with the longest duration, so that none expects another.
+func (q *Quorum) announceEndOfRenewals() {
+	for _, p := range q.link.Routers() {
+		r := q.holder.Heartbeat()
+		r.Duration, r.UrgentDuration = lease.MaxDuration, 0
+		_ = q.link.SendRequest(p, &r)
+		q.link.RepeatOnLAN(p)
+	}
+}
+
 func (q *Quorum) needsHeartbeats(p *peer) bool { return p.Follows && !q.holder.IsVoter(p.Node) }
 
 // forwardGiveUp copies the request by which a deaf holder gives up to the members that get heartbeats.
