@@ -62,7 +62,7 @@ func TestCommandsKeepTheDefaultFence(t *testing.T) {
 	onlyOnN1 := func(lines string) string {
 		return pushText("") + regexp.MustCompile(`(?m)^(.)`).ReplaceAllString(edit(t, more("VI_2", 52, second), "    advert_int", lines+"    advert_int"), "@n1 $1")
 	}
-	push(onlyOnN1(""), 1, "fences by default.*only 1 of its 3 routers have "+second+".*--force")
+	push(onlyOnN1(""), 1, "fences by default.*"+second+".* is on only 1 of the cluster's 3 routers.*--force")
 	push(onlyOnN1("    fencing_policy availability\n"), 0)
 	f.exits(n1, "cluster remove n3", 1, "no longer be fenced without n3.*--yes")
 	f.exits(n3, "cluster leave", 1, "no longer be fenced without n3")

@@ -27,6 +27,8 @@ type DefaultFence struct {
 	// Reason is the node that names availability for FenceDeclined, and the obstacle with its remedy for FenceHeldBack.
 	Reason string `json:"reason,omitempty"`
 	Votes  int    `json:"votes,omitempty"` // the members that may vote, including those that are down
+	// IsFromLog means that State follows from a member's declaration, which that member may have changed already.
+	IsFromLog bool `json:"from_log,omitempty"`
 	// HasUnnamed means that an instance follows the cluster's policy, and HasNamed that one names quorum itself.
 	HasUnnamed bool `json:"has_unnamed,omitempty"`
 	HasNamed   bool `json:"has_named,omitempty"`

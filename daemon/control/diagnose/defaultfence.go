@@ -1,6 +1,8 @@
 package diagnose
 
 import (
+	"slices"
+
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -9,12 +11,16 @@ import (
 // defaultFence combines the nodes' reports about fencing by default.
 func (in *Input) defaultFence() status.DefaultFence {
 	out := in.Self.DefaultFence
+	isPending := func(n status.Node) bool { return n.Live && n.DefaultFence.State == status.FencePending }
+	if out.IsFromLog && slices.ContainsFunc(in.Others, isPending) {
+		out.State, out.Reason = status.FencePending, ""
+	}
 	isUndecided := out.State == status.FencePending
 	for n := range xslices.Refs(in.Others) {
 		f := &n.DefaultFence
 		out.HasUnnamed = out.HasUnnamed || f.HasUnnamed
 		out.HasNamed = out.HasNamed || f.HasNamed
-		isVerdict := f.State == status.FenceHeldBack || f.State == status.FenceUnneeded
+		isVerdict := (f.State == status.FenceHeldBack && !f.IsFromLog) || f.State == status.FenceUnneeded
 		switch {
 		case !n.Live:
 		case isUndecided && isVerdict && n.Name == in.Quorum.Leader:

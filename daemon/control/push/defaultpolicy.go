@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/fencedefault"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -180,6 +181,12 @@ func (c *Pusher) DefaultFence() status.DefaultFence {
 	out := status.DefaultFence{Votes: e.votes}
 	agreed, _ := c.set.Store.Get(policyKey)
 	text := c.set.Text()
+	if declaredPolicy(&text) != config.PolicyAvailability { // the log lags behind an upgrade or a reload
+		count := len(e.declining)
+		e.declining = slices.DeleteFunc(e.declining, func(s consensus.Server) bool { return s.UUID == c.set.UUID })
+		e.hasUnnamed = e.hasUnnamed || len(e.declining) < count
+	}
+	head, isHeadKnown := c.Head()
 	isFenced := text.Policy == config.PolicyQuorum
 	isByDefault := isFenced && !e.namesQuorum && declaredPolicy(&text) != config.PolicyQuorum && len(e.members) > 0
 	switch {
@@ -190,12 +197,13 @@ func (c *Pusher) DefaultFence() status.DefaultFence {
 	case isFenced || len(e.members) == 0:
 	case len(e.declining) > 0:
 		out.State, out.Reason = c.whyDeclined(&e)
+		out.IsFromLog = true
 	case e.votes < status.FencingVotes:
 		out.State = status.FenceLacksVotes
 	case !e.hasUnnamed:
-	case string(agreed.Data) == config.PolicyQuorum:
+	case string(agreed.Data) == config.PolicyQuorum || !isHeadKnown:
 		out.State = status.FencePending
-	case c.isPushing():
+	case head.Push != nil:
 		out.State = status.FenceAwaitsPush
 	default:
 		out.State, out.Reason = c.attemptState(&e)
@@ -245,6 +253,10 @@ func (c *Pusher) addedObstacle(ctx context.Context, routers []effects.Router) st
 	e, view := c.electorate(), c.set.View()
 	before := c.fenceFacts(ctx, e.nodes(&view), fenceQuery{})
 	after := slices.Clone(before)
+	owners := ownersOf(view.Nodes, host.Parallel(view.Nodes, func(n mesh.Node) memberAddresses { return c.hosts.addressesOf(ctx, &n) }))
+	for address := range ownAddresses(view) {
+		owners[address] = append(owners[address], hostAddress{}) // gossip also knows a member that does not reply
+	}
 	for n := range before {
 		before[n].IsUnreachable, after[n].IsUnreachable = false, false // the push knows what it will run
 		at := slices.IndexFunc(routers, func(r effects.Router) bool { return r.Name == before[n].Name })
@@ -252,8 +264,8 @@ func (c *Pusher) addedObstacle(ctx context.Context, routers []effects.Router) st
 			continue
 		}
 		r := &routers[at]
-		before[n].Instances = fenceInstances(cmp.Or(r.Now, r.Due))
-		after[n].Instances = fenceInstances(cmp.Or(r.Next, r.Now))
+		before[n].Instances = plannedInstances(cmp.Or(r.Now, r.Due), owners)
+		after[n].Instances = plannedInstances(cmp.Or(r.Next, r.Now), owners)
 	}
 	o := fencedefault.Added(before, after)
 	if o == nil {

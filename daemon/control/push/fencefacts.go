@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/fencedefault"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -56,8 +59,10 @@ func (c *Pusher) ownFenceFacts(ctx context.Context, q *fenceQuery) (m fencedefau
 		return m // as on a witness
 	}
 	holds, outsiders := map[string]bool{}, map[string]string{}
+	members := c.prober.memberSources()
 	for i := range xslices.Refs(snap.Instances) {
 		holds[i.Name] = i.IsMaster()
+		outsiders[i.Name] = rememberedOutsider(i, members)
 	}
 	for _, x := range c.prober.outsiders(ctx) {
 		outsiders[x.Instance] = x.Address
@@ -67,6 +72,36 @@ func (c *Pusher) ownFenceFacts(ctx context.Context, q *fenceQuery) (m fencedefau
 		i.Holds, i.Outsider = holds[i.Name], outsiders[i.Name]
 	}
 	return m
+}
+
+// outsiderMemory is how long a router outside the cluster counts after its last advert. That covers a reboot.
+const outsiderMemory = time.Hour
+
+// rememberedOutsider returns a router that has advertised lately, even if it has resigned or is off, or "".
+// One that was also heard on the peer link is a former member.
+func rememberedOutsider(i *ipc.InstanceStatus, members map[string]bool) string {
+	for _, h := range i.Heard {
+		wasMember := slices.ContainsFunc(i.Heard, func(k ipc.Heard) bool { return k.Wire == ipc.WireMesh && k.Source == h.Source })
+		isRecent := h.AgeMS < outsiderMemory.Milliseconds()
+		if isRecent && max(h.Priority, h.Usual) > 0 && !h.Foreign && !wasMember && !members[h.Source] {
+			return h.Source
+		}
+	}
+	return ""
+}
+
+// plannedInstances is fenceInstances for a configuration that may not run yet. A unicast_peer that is not among
+// the members' addresses is an outsider.
+func plannedInstances(model *config.Config, owners map[netip.Addr][]hostAddress) []fencedefault.Instance {
+	instances := fenceInstances(model)
+	for n := range instances {
+		for _, peer := range model.Instances[n].UnicastPeers {
+			if len(owners[peer.Addr.WithZone("")]) == 0 {
+				instances[n].Outsider = peer.Addr.String()
+			}
+		}
+	}
+	return instances
 }
 
 // instanceCache keeps a cluster whose fence is held back from parsing its configuration for each query.

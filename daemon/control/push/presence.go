@@ -18,20 +18,7 @@ import (
 // outsiders returns the advert senders and unicast peers of this node's instances that are not
 // members. One that has not been heard lately counts only if it replies to a probe.
 func (p *reachProber) outsiders(ctx context.Context) []client.ConfigOutsider {
-	members := map[string]bool{}
-	for _, n := range p.view().Nodes {
-		for _, a := range host.AdvertSources(&n) {
-			members[a.String()] = true
-		}
-		for _, a := range host.PeerLinkAddrs(&n) {
-			members[a.Addr().String()] = true
-		}
-	}
-	if p.unicastAddrs != nil {
-		for _, a := range p.unicastAddrs() {
-			members[a.String()] = true
-		}
-	}
+	members := p.memberSources()
 	var out []client.ConfigOutsider
 	var doubtful configReach
 	snap := p.last()
@@ -63,6 +50,25 @@ func (p *reachProber) outsiders(ctx context.Context) []client.ConfigOutsider {
 		}
 	}
 	return out
+}
+
+// memberSources returns the addresses by which the members appear as routers.
+func (p *reachProber) memberSources() map[string]bool {
+	members := map[string]bool{}
+	for _, n := range p.view().Nodes {
+		for _, a := range host.AdvertSources(&n) {
+			members[a.String()] = true
+		}
+		for _, a := range host.PeerLinkAddrs(&n) {
+			members[a.Addr().String()] = true
+		}
+	}
+	if p.unicastAddrs != nil {
+		for _, a := range p.unicastAddrs() {
+			members[a.String()] = true
+		}
+	}
+	return members
 }
 
 // maxAdvertAge is the age beyond which an advert no longer proves that its sender is present.

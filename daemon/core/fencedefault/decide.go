@@ -247,7 +247,7 @@ func ofAddresses(members []Member, counts selection) (found []Obstacle) {
 		case u.declining != "":
 			add(MixedPolicies, "Use the same line on all nodes, or none", "%s has `fencing_policy availability` for %s, and other nodes do not", u.declining, u.instance)
 		case 2*routers <= hosts: // the votes of unrelated hosts would decide whether it is served
-			add(Minority, "Add it to more nodes, split the cluster, or "+exempt, "only %d of its %d routers have %s (%s)", routers, hosts, a, u.instance)
+			add(Minority, "Add it to more nodes, split the cluster, or "+exempt, "%s (%s) is on only %d of the cluster's %d routers", a, u.instance, routers, hosts)
 		}
 	}
 	return found

@@ -70,9 +70,9 @@ var obstacles = map[string]struct {
 		func(m []Member) { m[1].Instances = append(m[1].Instances, instance("VI_2", vip)) }, AddressTwice, "two instances of one node have 10.0.0.100", true,
 	},
 	"a minority has it": {
-		func(m []Member) { m[1].Instances = append(m[1].Instances, instance("VI_2", other)) }, Minority, "only 1 of its 3 routers have 10.0.0.101", true,
+		func(m []Member) { m[1].Instances = append(m[1].Instances, instance("VI_2", other)) }, Minority, "10.0.0.101 (VI_2) is on only 1 of the cluster's 3 routers", true,
 	},
-	"half have it":   {func(m []Member) { witness(&m[2]); m[1].Instances = nil }, Minority, "only 1 of its 2 routers", true},
+	"half have it":   {func(m []Member) { witness(&m[2]); m[1].Instances = nil }, Minority, "only 1 of the cluster's 2 routers", true},
 	"its own switch": {func(m []Member) { m[1].OnlyPath = "eth1" }, SeparatePath, "the votes of lb2 depend on eth1 alone", true},
 	"a witness behind the address": {
 		func(m []Member) { witness(&m[2]); m[2].Gateways = map[string][]netip.Addr{"lb1": {vip}} },
