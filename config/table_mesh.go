@@ -181,7 +181,7 @@ func meshKeywords() []Keyword {
 				"the voters. Under `availability` two nodes with no path between them both hold it. An instance " +
 				"can override this with [fencing_policy](keywords.md#fencing_policy).",
 			Values:  "`availability` or `quorum`. The policy is cluster-wide, and changes when the files of all reachable nodes agree on a new one. One file that names `availability` keeps the default from fencing",
-			Default: "`quorum` [with three votes](../split-brain.md#fencing-by-default), and otherwise `availability`",
+			Default: "[with three votes](../split-brain.md#fencing-by-default) `quorum`, and otherwise `availability`",
 			Example: "policy quorum",
 		}},
 		{Section: "mesh/fencing", Name: "on_mesh_loss", Args: "release|hold", value: choice(func(d *decoder) *string { return &d.mesh.Fencing.OnMeshLoss }, "release", "hold"), Doc: &Doc{
