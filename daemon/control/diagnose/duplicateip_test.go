@@ -30,6 +30,16 @@ func TestAnotherClusterIsNoHolder(t *testing.T) {
 	}
 }
 
+// On an address's own dev, a verification without a reply stays pending, and raises no doubt by itself.
+func TestMissOverrulesAPendingVerification(t *testing.T) {
+	in := three()
+	in.Others[1].Instances[0].Verified = &ipc.Verified{}
+	in.Self.Mute = []status.Stranger{{Instance: "VI_1", Address: "10.0.0.100", First: now.Add(-10 * time.Second)}}
+	if s := Assemble(in); !strings.Contains(s.Instances[0].Verified.Doubt, "probes from lb2") || s.Code() == 0 {
+		t.Errorf("got %+v, and the exit code %d", s.Instances[0].Verified, s.Code())
+	}
+}
+
 // A holder whose adverts arrive but whose address does not reply is no longer verified, unless it
 // has just taken over.
 func TestHolderThatDoesNotReplyIsNotVerified(t *testing.T) {

@@ -348,7 +348,7 @@ func (r *router) verified(in *Input) (_ *status.Verified, broken bool) {
 	const watchers = 2 // backups that probe the addresses of a holder
 	broken = 2*len(failed) > min(asked, watchers) && in.Now.Sub(since) >= r.gracePeriod()
 	switch {
-	case len(failed) > 0 && (v == nil || v.By != ""):
+	case len(failed) > 0 && (v == nil || v.By != "" || v.Doubt == ""):
 		return &status.Verified{Doubt: "probes from " + phrase.Listed(failed) + " for " + address + " no longer get a reply"}, broken
 	case v == nil:
 		return nil, false
