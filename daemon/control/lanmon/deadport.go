@@ -32,6 +32,8 @@ const (
 	// recoveryDelay is how long a backup remains a last resort after the first reply. When a whole LAN returns,
 	// the holder so recovers first, and keeps its addresses.
 	recoveryDelay = 5 * time.Second
+	// maxOwnAddresses limits the addresses that a node gossips with a miss.
+	maxOwnAddresses = 3
 )
 
 // portTest is the state of the tests of one interface.
@@ -42,6 +44,7 @@ type portTest struct {
 	hasGateway bool
 	listed     time.Time // when the kernel was last asked for them
 	tested     time.Time // the end of the last test
+	hasPassed  bool      // a host has replied to that test
 	repliedAt  time.Time // the first reply since the port was found dead; zero if there is none
 }
 
@@ -116,7 +119,7 @@ func (s *portScan) testPorts(ctx context.Context, snap *ipc.Snapshot, segments [
 		if holds && time.Since(t.listed) >= portTestEvery {
 			s.listNeighbours(g.dev)
 		}
-		isDue := s.isDead(g.dev) || (holds && s.isMissed(g.dev) && time.Since(t.tested) >= portTestEvery)
+		isDue := s.isDead(g.dev) || (holds && len(s.missesOf(g.dev)) > 0 && time.Since(t.tested) >= portTestEvery)
 		if isDue && s.testPort(ctx, g) {
 			return true
 		}
@@ -133,6 +136,7 @@ func (s *portScan) testPort(ctx context.Context, g *segment) (hasProbed bool) {
 		s.listNeighbours(g.dev)
 	}
 	defer func() { t.tested = time.Now() }()
+	t.hasPassed = false
 	probes := max(portMisses, len(t.hosts))
 	if wasDead {
 		probes = 1
@@ -144,6 +148,7 @@ func (s *portScan) testPort(ctx context.Context, g *segment) (hasProbed bool) {
 		request.Fallback, holds = heldAddress(&snap, g)
 		r, err := s.lan.Probe(ctx, request)
 		if r.Replied() {
+			t.hasPassed = true
 			s.portReplied(ctx, g.dev, holds)
 			return true
 		}
@@ -153,13 +158,42 @@ func (s *portScan) testPort(ctx context.Context, g *segment) (hasProbed bool) {
 	if misses < probes {
 		return misses > 0
 	}
-	// The only host that a backup knows may be the holder, behind its dead port.
-	isConclusive := holds || t.hasGateway || len(t.hosts) > 1
-	if isConclusive && !wasDead {
+	if !wasDead && s.isConclusive(g.dev, holds) {
 		t.repliedAt = time.Time{}
 		s.setDead(ctx, g.dev, true)
 	}
 	return true
+}
+
+// isConclusive reports whether the silence of all neighbours means that this node's port is dead. It does not if
+// they may all be one member, whose port may be the dead one.
+func (s *portScan) isConclusive(dev string, holds bool) bool {
+	t := s.testOf(dev)
+	switch {
+	case t.hasGateway:
+		return true
+	case !holds: // the only host that a backup knows may be the holder
+		return len(t.hosts) > 1
+	}
+	hasAllHosts := func(x peerSighting) bool {
+		return !slices.ContainsFunc(t.hosts, func(a netip.Addr) bool { return !slices.Contains(x.Addresses, a) })
+	}
+	return !slices.ContainsFunc(s.missesOf(dev), hasAllHosts)
+}
+
+// describePort returns what this node gossips about its port with a miss.
+func (s *portScan) describePort(dev string) (port ownPort) {
+	if s.testOf(dev).hasPassed {
+		return ownPort{Works: true}
+	}
+	snap := s.proc.LastSnapshot()
+	link := lan.Link(&snap, dev)
+	for _, p := range link.Prefixes() {
+		if len(port.Addresses) < maxOwnAddresses && !lan.IsFloating(&snap, p.Addr()) {
+			port.Addresses = append(port.Addresses, p.Addr())
+		}
+	}
+	return port
 }
 
 // portReplied takes a reply on the LAN of dev. holds says whether this node holds an address there.
@@ -194,7 +228,7 @@ func (s *portScan) watchOwnDev(ctx context.Context, g *segment, a netip.Addr, x 
 	if h, known := s.currentHolder(ctx, g, a, true); !known || h != x.holder {
 		return
 	}
-	s.noteSighting(sightingKey{g.dev, holder, missed}, a)
+	s.noteSighting(sightingKey{g.dev, holder, missed}, a, s.describePort(g.dev))
 	if s.isDead(g.dev) { // so the miss says nothing about the holder
 		s.markReachable(g, a)
 	} else if s.markUnreachable(g, a, x.holder.holder, x.since) {

@@ -39,16 +39,21 @@ type siteNode struct {
 	index   int
 
 	isUnplugged bool
+	knows       []netip.Addr // its neighbours on a LAN without a gateway; nil: there is a gateway
 	value       []byte
 	sent        []time.Time // the probes on eth0
 }
 
-func newSite(t *testing.T, count int) *site {
+// newSite starts the nodes. knows has the neighbours of each one, if the LAN has no gateway.
+func newSite(t *testing.T, count int, knows ...netip.Addr) *site {
 	s := &site{}
 	for index := range count {
 		n := &siteNode{site: s, index: index}
+		if len(knows) > 0 {
+			n.knows = knows[index : index+1]
+		}
 		n.scanner = NewScanner(n, n, lan.NewClient(n.open, n.LastSnapshot, nil), true, slog.New(slog.DiscardHandler))
-		n.scanner.neighbours = func(string) ([]netip.Addr, bool) { return []netip.Addr{siteGateway}, true }
+		n.scanner.neighbours = n.neighbours
 		s.nodes = append(s.nodes, n)
 	}
 	for _, n := range s.nodes {
@@ -85,6 +90,7 @@ func (s *site) findings() string {
 
 func (n *siteNode) Name() string                          { return fmt.Sprint("lb", n.index+1) }
 func (n *siteNode) source() netip.Addr                    { return netip.AddrFrom4([4]byte{10, 1, 0, byte(n.index + 1)}) }
+func (n *siteNode) address() netip.Addr                   { return netip.AddrFrom4([4]byte{10, 0, 0, byte(n.index + 1)}) }
 func (n *siteNode) Republish(context.Context)             {}
 func (n *siteNode) Event(reasoncode.Code, string, string) {}
 func (n *siteNode) Size() int                             { return len(n.nodes) }
@@ -101,7 +107,7 @@ func (n *siteNode) LastSnapshot() ipc.Snapshot {
 		i.State, i.Heard = string(ipc.Backup), []ipc.Heard{{Source: n.nodes[0].source().String(), Wire: ipc.WireLAN, Priority: 100}}
 	}
 	return ipc.Snapshot{Instances: []ipc.InstanceStatus{i}, Links: []ipc.LinkStatus{
-		{Name: "eth0", Addrs: []string{fmt.Sprintf("10.0.0.%d/24", n.index+1)}}, {Name: "eth1", Addrs: []string{n.source().String() + "/24"}},
+		{Name: "eth0", Addrs: []string{n.address().String() + "/24"}}, {Name: "eth1", Addrs: []string{n.source().String() + "/24"}},
 	}}
 }
 
@@ -131,6 +137,14 @@ func (n *siteNode) PeerValues(string) map[string][]byte {
 	return values
 }
 
+func (n *siteNode) neighbours(string) (hosts []netip.Addr, hasGateway bool) {
+	n.change(func() { hosts = n.knows })
+	if hosts == nil {
+		return []netip.Addr{siteGateway}, true
+	}
+	return hosts, false
+}
+
 func (n *siteNode) open(string, bool) (lan.Socket, error) { return &siteSocket{node: n}, nil }
 
 type siteSocket struct {
@@ -153,7 +167,8 @@ func (s *siteSocket) ProbeFrom(_, target netip.Addr) error {
 	n.change(func() {
 		n.sent = append(n.sent, time.Now())
 		reachesHolder := target == siteVIP && n.index > 0 && !n.nodes[0].isUnplugged && !n.isolated && !n.filtered
-		if !n.isUnplugged && (target == siteGateway || reachesHolder) {
+		reachesMember := slices.ContainsFunc(n.nodes, func(x *siteNode) bool { return x.address() == target && !x.isUnplugged })
+		if !n.isUnplugged && (target == siteGateway || reachesHolder || reachesMember) {
 			s.replies = append(s.replies, netif.Seen{IsReply: true, ToMe: true, Sender: target, MAC: netif.MAC{2, 5: 1}})
 		}
 	})
@@ -207,6 +222,33 @@ func TestDeadPortIsFoundOnTheAddressesOwnInterface(t *testing.T) {
 	}
 }
 
+func TestDeadPortOnALANWithoutAGateway(t *testing.T) {
+	holder, backup, client := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), siteGateway
+	for name, c := range map[string]struct {
+		knows     []netip.Addr
+		unplugged int
+		want      string
+		isShared  bool // the holder could hear a successor
+	}{
+		"the backup's port on an idle LAN":          {[]netip.Addr{backup, holder}, 1, "lb2 misses", true},
+		"the holder's port, and it has a client":    {[]netip.Addr{client, holder}, 0, "lb1 leaves, lb2 misses", false},
+		"the holder's port, and the backup has one": {[]netip.Addr{backup, client}, 0, "lb1 leaves, lb2 misses", false},
+		"the holder's port, and it knows nobody":    {[]netip.Addr{{}, client}, 0, "lb2 misses", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite(t, 2, c.knows...)
+				time.Sleep(time.Minute)
+				s.change(func() { s.nodes[c.unplugged].isUnplugged = true })
+				time.Sleep(40 * time.Second)
+				if isShared := s.nodes[0].scanner.IsShared(lan.LAN{Dev: "eth0"}); s.findings() != c.want || isShared != c.isShared {
+					t.Errorf("got %q, want %q; the holder shares the LAN: %t", s.findings(), c.want, isShared)
+				}
+			})
+		})
+	}
+}
+
 func (s *site) expectBudget(t *testing.T) {
 	for _, n := range s.nodes {
 		for at := range len(n.sent) - 1 {
@@ -220,9 +262,9 @@ func (s *site) expectBudget(t *testing.T) {
 func TestSightingsFitIntoGossip(t *testing.T) {
 	s := NewScanner(nil, nil, nil, true, nil)
 	for n := range 200 {
-		s.noteSighting(sightingKey{fmt.Sprint("vlan", n), "lb1", reached}, netip.AddrFrom4([4]byte{10, 0, byte(n), 100}))
+		s.noteSighting(sightingKey{fmt.Sprint("vlan", n), "lb1", reached}, netip.AddrFrom4([4]byte{10, 0, byte(n), 100}), ownPort{})
 	}
-	s.noteSighting(sightingKey{"vlan199", "lb1", missed}, netip.MustParseAddr("10.0.199.100"))
+	s.noteSighting(sightingKey{"vlan199", "lb1", missed}, netip.MustParseAddr("10.0.199.100"), ownPort{})
 	if value := s.encodeSightingsLocked(); len(value) > mesh.MaxValueSize || !strings.Contains(string(value), "10.0.199.100") {
 		t.Errorf("got %s", value)
 	}

@@ -25,8 +25,18 @@ type sighting struct {
 	// Address is a virtual address that identifies the LAN, because nodes may name their interfaces differently.
 	Address netip.Addr `json:"a"`
 	// Node is the name of a member, or the source address of another router.
-	Node string       `json:"n"`
-	Kind sightingKind `json:"k,omitempty"`
+	Node    string       `json:"n"`
+	Kind    sightingKind `json:"k,omitempty"`
+	ownPort              // only in a miss
+}
+
+// ownPort describes the port of the node that reports a miss.
+type ownPort struct {
+	// Works means that a neighbour has replied to its last test.
+	Works bool `json:"w,omitempty"`
+	// Addresses are the node's own ones there, by which the holder recognizes it among its neighbours. They are
+	// omitted if the port works.
+	Addresses []netip.Addr `json:"o,omitempty"`
 }
 
 type sightingKind uint8
@@ -47,23 +57,24 @@ type sightingKey struct {
 type ownSighting struct {
 	address netip.Addr
 	last    time.Time // when it was last confirmed
+	port    ownPort
 }
 
-func (s *Scanner) noteSighting(key sightingKey, a netip.Addr) {
+func (s *Scanner) noteSighting(key sightingKey, a netip.Addr, port ownPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.noteSightingLocked(key, a)
+	s.noteSightingLocked(key, a, port)
 }
 
-func (s *Scanner) noteSightingLocked(key sightingKey, a netip.Addr) {
-	s.sightings[key] = ownSighting{cmp.Or(s.sightings[key].address, a), time.Now()}
+func (s *Scanner) noteSightingLocked(key sightingKey, a netip.Addr, port ownPort) {
+	s.sightings[key] = ownSighting{cmp.Or(s.sightings[key].address, a), time.Now(), port}
 }
 
 // noteReached records that the holder of an address has replied.
 func (s *Scanner) noteReached(dev, holder string, a netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.noteSightingLocked(sightingKey{dev, holder, reached}, a)
+	s.noteSightingLocked(sightingKey{dev, holder, reached}, a, ownPort{})
 	maps.DeleteFunc(s.sightings, func(k sightingKey, x ownSighting) bool { return k.kind == missed && k.dev == dev && x.address == a })
 }
 
@@ -103,7 +114,7 @@ func (s *Scanner) addPeerSightingLocked(x peerSighting, self string) {
 		}
 		s.peerSightings[dev] = append(s.peerSightings[dev], x)
 		if x.Node == self && x.Kind == reached {
-			s.noteSightingLocked(sightingKey{dev, x.by, reachedBy}, x.Address)
+			s.noteSightingLocked(sightingKey{dev, x.by, reachedBy}, x.Address, ownPort{})
 		}
 	}
 }
@@ -112,7 +123,7 @@ func (s *Scanner) addPeerSightingLocked(x peerSighting, self string) {
 func (s *Scanner) encodeSightingsLocked() (value []byte) {
 	var list []sighting
 	for k, x := range s.sightings {
-		list = append(list, sighting{x.address, k.node, k.kind})
+		list = append(list, sighting{x.address, k.node, k.kind, x.port})
 	}
 	slices.SortFunc(list, func(a, b sighting) int {
 		return cmp.Or(boolToInt(b.Kind == missed)-boolToInt(a.Kind == missed), cmp.Compare(a.Kind, b.Kind), a.Address.Compare(b.Address), cmp.Compare(a.Node, b.Node))
@@ -150,13 +161,17 @@ func (s *Scanner) nodesOn(dev string) map[string]bool {
 	return found
 }
 
-// IsShared reports whether this node and another one have seen each other on a LAN that carries no adverts.
-func (s *Scanner) IsShared(on lan.LAN) bool { return len(s.nodesOn(on.Dev)) > 0 }
+// IsShared reports whether this node and another one have seen each other on a LAN that carries no adverts. It
+// is false if this node's port is dead, or if a member whose port works misses this node.
+func (s *Scanner) IsShared(on lan.LAN) bool {
+	isCutOff := s.isDead(on.Dev) || slices.ContainsFunc(s.missesOf(on.Dev), func(x peerSighting) bool { return x.Works })
+	return !isCutOff && len(s.nodesOn(on.Dev)) > 0
+}
 
-// isMissed reports whether a member gets no reply for an address that this node holds on dev.
-func (s *Scanner) isMissed(dev string) bool {
+// missesOf returns the reports of members that get no reply for an address that this node holds on dev.
+func (s *Scanner) missesOf(dev string) []peerSighting {
 	self := s.proc.Name()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.peerSightings[dev], func(x peerSighting) bool { return x.Kind == missed && x.Node == self })
+	return slices.DeleteFunc(slices.Clone(s.peerSightings[dev]), func(x peerSighting) bool { return x.Kind != missed || x.Node != self })
 }
