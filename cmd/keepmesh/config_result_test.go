@@ -46,6 +46,20 @@ func TestPushResultNamesAnAddressWithoutAHolder(t *testing.T) {
 	}
 }
 
+func TestPushWaitsForTheTimeoutOfANewInstance(t *testing.T) {
+	for downMS, want := range map[int64]time.Duration{0: 6 * time.Second, 12600: 15600 * time.Millisecond, 765000: time.Minute} {
+		vips := []string{"10.0.0.100/24"}
+		here := status.Instance{VIPs: vips, Held: status.ByNobody, State: "BACKUP", DownMS: downMS}
+		elsewhere := status.Instance{VIPs: vips, Held: status.ByNobody, Peers: []status.Peer{{Live: true, State: "BACKUP", DownMS: downMS}}}
+		held := status.Instance{VIPs: vips, Held: status.ByOne, State: "MASTER", DownMS: 30000}
+		for _, i := range []status.Instance{here, elsewhere} {
+			if got := firstHolderTime([]status.Instance{i, held}); got != want {
+				t.Errorf("a timeout of %d ms: got %s, want %s", downMS, got, want)
+			}
+		}
+	}
+}
+
 func TestPlanNamesAnAddressWithoutAHolder(t *testing.T) {
 	var out strings.Builder
 	plan := client.ConfigAnswer{Vacancies: []status.Vacancy{{Instance: "VI_web", Addresses: []string{"10.0.0.100/24"}, Held: status.ByNobody}}}

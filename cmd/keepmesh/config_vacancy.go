@@ -13,8 +13,22 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// firstHolderTime is how long the result of a push waits for the first holder of a new instance.
-const firstHolderTime = 6 * time.Second
+// firstHolderTime returns how long the result of a push waits for the first holders of new instances. That is
+// their longest timeout with a margin, within limits. It is 0 if no instance expects a holder.
+func firstHolderTime(instances []status.Instance) (wait time.Duration) {
+	const margin, minWait, maxWait = 3 * time.Second, 6 * time.Second, time.Minute
+	for _, i := range instances {
+		if !expectsHolder(i) {
+			continue
+		}
+		downMS := i.DownMS
+		for _, p := range i.Peers {
+			downMS = max(downMS, p.DownMS)
+		}
+		wait = max(wait, minWait, time.Duration(downMS)*time.Millisecond+margin)
+	}
+	return min(wait, maxWait)
+}
 
 // printVacancies warns of the addresses without a holder. when is "before" or "after".
 func printVacancies(out io.Writer, vacancies []status.Vacancy, when string) {
@@ -30,9 +44,9 @@ func printVacancies(out io.Writer, vacancies []status.Vacancy, when string) {
 // vacanciesAfterPush returns the addresses that have no holder now. It falls back to those from before
 // the push if the daemon does not reply.
 func vacanciesAfterPush(ctx context.Context, c *client.Client, before []status.Vacancy) []status.Vacancy {
-	deadline := time.Now().Add(firstHolderTime)
+	began := time.Now()
 	s, err := c.Status(ctx)
-	for err == nil && slices.ContainsFunc(s.Instances, expectsHolder) && time.Now().Before(deadline) && clock.Wait(ctx, healthPollInterval) {
+	for err == nil && time.Since(began) < firstHolderTime(s.Instances) && clock.Wait(ctx, healthPollInterval) {
 		s, err = c.Status(ctx)
 	}
 	if err == nil && len(s.Vacancies()) > 0 {

@@ -97,8 +97,11 @@ func (p *connectedPrefix) isBypassed(c *config.Config, to netip.Addr) bool {
 }
 
 // fittingLength returns the prefix length of the host's own subnet around the address, if that takes no route.
-// Otherwise it returns the shortest length that takes none.
+// Otherwise it returns the shortest length that takes none. On lo, only a single address fits.
 func (p *connectedPrefix) fittingLength(member *memberAddresses) int {
+	if p.dev == "lo" {
+		return p.address.BitLen()
+	}
 	fits := func(bits int) bool {
 		narrowed := *p
 		narrowed.prefix = netip.PrefixFrom(p.prefix.Addr(), bits)

@@ -28,7 +28,7 @@ func TestPushKeepsTheRoutesToVoters(t *testing.T) {
 		"an IPv6 prefix":                {next: virtual("fd77::100/48"), fits: "/64"},
 		"a static address":              {next: "static_ipaddress {\n10.77.0.100/16 dev eth0\n}\n", fits: "/24"},
 		"outside the host's subnet":     {next: virtual("10.77.8.100/16"), fits: "/21"},
-		"on lo":                         {next: virtual("10.77.0.100/16 dev lo"), route: lan.Route{Bits: 24}, fits: "/22"},
+		"on lo":                         {next: virtual("10.77.0.100/16 dev lo"), route: lan.Route{Bits: 24}, fits: "/32"},
 		"a voter on another link":       {next: virtual("10.77.4.100/23"), route: lan.Route{Bits: 16, OnLink: []string{"eth1"}}, fits: "/24"},
 		"a voter on the same link":      {next: virtual("10.77.4.100/23"), route: lan.Route{Bits: 16, OnLink: []string{"eth0"}}},
 		"the host's subnet":             {next: narrow},
