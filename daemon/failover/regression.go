@@ -39,7 +39,8 @@ func checkRegressions(s *status.Status, node string) error {
 			return nil
 		case !failsHere[r.Tracker] && obstacle == nil:
 			_, name, _ := strings.Cut(r.Tracker, ":")
-			obstacle = fmt.Errorf("check %s does not pass on %s, but did before its last maintenance; repair %[2]s first", name, r.Node)
+			obstacle = fmt.Errorf("check %s does not pass on %s, but did before a maintenance there; repair %[2]s first, "+
+				"or accept the failure with `keepmesh maintenance on %[2]s` and `keepmesh maintenance off %[2]s`", name, r.Node)
 		}
 	}
 	return obstacle

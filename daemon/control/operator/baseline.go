@@ -50,6 +50,17 @@ func (b baseline) merged(other baseline) baseline {
 	return baseline{Passed: union(b.Passed, other.Passed), ReplicaOnly: union(b.ReplicaOnly, other.ReplicaOnly)}
 }
 
+// broken returns the part of the baseline that has regressed.
+func (b baseline) broken(instances []ipc.InstanceStatus) (out baseline) {
+	for _, r := range b.regressions("", instances) {
+		out.Passed = append(out.Passed, r.Tracker)
+		if slices.Contains(b.ReplicaOnly, r.Tracker) {
+			out.ReplicaOnly = append(out.ReplicaOnly, r.Tracker)
+		}
+	}
+	return out
+}
+
 func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }

@@ -42,6 +42,11 @@ func TestBaselineLastsUntilTheNextMaintenance(t *testing.T) {
 		lb2.op.Close()
 		lb2.start()
 		expect("after an updated maintenance and a restart", "script:web")
+		if _, err := lb2.maintenance(client.Maintenance{On: true, KeepRegressions: true}); err != nil {
+			t.Fatal(err)
+		}
+		maintain(false)
+		expect("after a maintenance that keeps them", "script:web")
 		maintain(true)
 		expect("in the next maintenance", "")
 	})

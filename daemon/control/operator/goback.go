@@ -26,7 +26,7 @@ func (e silentError) Error() string {
 	if e.holder == "" {
 		return fmt.Sprintf("no host replies for %s (%s) on the LAN after the move", e.address, e.instance)
 	}
-	return fmt.Sprintf("%s (%s) does not reply on the LAN at its new holder %s, whose port may filter the address", e.address, e.instance, e.holder)
+	return fmt.Sprintf("%s (%s) does not reply on the LAN at its new holder %s, whose port may be dead or filter the address", e.address, e.instance, e.holder)
 }
 
 // findSilent returns a silentError for the first instance that a move has cut off from the LAN, or nil.
@@ -37,7 +37,11 @@ func (o *Operator) findSilent(ctx context.Context, before *status.Status, done [
 	after := host.StatusForDecision(ctx, o.host)
 	for _, h := range done {
 		was, now := movedInstance(before, &after, &h)
-		if h.Silent == "" || now == nil || !isVerified(was) {
+		if h.Silent == "" || now == nil {
+			continue
+		}
+		// A backup with a dead port ends the verification, so earlier replies on that LAN count too.
+		if !isVerified(was) && !h.OnSharedLAN {
 			continue
 		}
 		// On some LANs the previous holder cannot hear its successor, although a verification gets through.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 )
 
 // plannedMoves each move the address from its holder to lb2, if that is the best backup.
@@ -137,6 +138,23 @@ func TestMoveGoesBackForASecondAddress(t *testing.T) {
 			w.change(func() { w.verifies, w.second = true, "10.0.0.101" })
 			if err := move(w, "lb1", false); !wentBack(err) || !strings.Contains(err.Error(), "10.0.0.101 (VI_1) does not reply") {
 				t.Errorf("%s: %v", name, err)
+			}
+		})
+	}
+}
+
+// The successor's dead port has ended the verification before the move.
+func TestUnverifiedMoveGoesBackOnASharedLAN(t *testing.T) {
+	for name, move := range plannedMoves {
+		play(t, []int{200, 150, 100}, func(w *world) {
+			w.change(func() {
+				w.node("lb2").filtered, w.node("lb2").deaf = true, true
+				w.node("lb1").op.set.IsShared = func(lan.LAN) bool { return true }
+			})
+			for attempt := range 2 {
+				if err := move(w, "lb1", false); !wentBack(err) {
+					t.Errorf("%s, attempt %d: %v", name, attempt, err)
+				}
 			}
 		})
 	}

@@ -225,6 +225,7 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 		seen := await()
 		out[n].Reached = seen.At
 		out[n].Silent = seen.silent
+		out[n].OnSharedLAN = seen.onSharedLAN
 		if seen.Err != nil {
 			out[n].Problem = seen.Err.Error()
 		}

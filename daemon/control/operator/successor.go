@@ -12,8 +12,9 @@ import (
 
 // sighting is what a node has heard of an instance's successor.
 type sighting struct {
-	lan.Answer        // for the address that verifies a takeover
-	silent     string // an address that got no reply; empty if there is none
+	lan.Answer         // for the address that verifies a takeover
+	silent      string // an address that got no reply; empty if there is none
+	onSharedLAN bool   // Settings.IsShared was true for the LAN of that address
 }
 
 // watchSuccessors listens for the announcements of the instances' successors, once on each LAN. It is
@@ -22,6 +23,7 @@ func (o *Operator) watchSuccessors(ctx context.Context, snap *ipc.Snapshot, inst
 	out := map[string]func() sighting{}
 	byLAN := map[lan.LAN][]*ipc.InstanceStatus{}
 	awaits := map[lan.LAN]func(netip.Addr) lan.Answer{}
+	isShared := map[lan.LAN]bool{}
 	for _, i := range instances {
 		if _, err := lan.WatchedAddress(i); err != nil {
 			out[i.Name] = func() sighting { return sighting{Answer: lan.Answer{Err: err}} }
@@ -30,13 +32,15 @@ func (o *Operator) watchSuccessors(ctx context.Context, snap *ipc.Snapshot, inst
 		var watched []lan.Target
 		for n, part := range lan.ByLAN(snap, i) {
 			targets := xslices.Map(part.VIPPrefixes(), func(p netip.Prefix) lan.Target { return lan.Target{Dev: part.Interface, Addr: p.Addr()} })
+			on := targets[0].LAN()
+			isShared[on] = o.set.IsShared != nil && o.set.IsShared(on)
 			// The verification covers only the first LAN. On another, the successor may never have been visible.
-			if on := targets[0].LAN(); n == 0 || (o.set.IsShared != nil && o.set.IsShared(on)) {
+			if n == 0 || isShared[on] {
 				byLAN[on] = append(byLAN[on], part)
 				watched = append(watched, targets...)
 			}
 		}
-		out[i.Name] = func() sighting { return sightingOf(watched, awaits) }
+		out[i.Name] = func() sighting { return sightingOf(watched, awaits, isShared) }
 	}
 	for on, list := range byLAN {
 		var addresses []netip.Addr
@@ -48,7 +52,7 @@ func (o *Operator) watchSuccessors(ctx context.Context, snap *ipc.Snapshot, inst
 	return out
 }
 
-func sightingOf(watched []lan.Target, awaits map[lan.LAN]func(netip.Addr) lan.Answer) (out sighting) {
+func sightingOf(watched []lan.Target, awaits map[lan.LAN]func(netip.Addr) lan.Answer, isShared map[lan.LAN]bool) (out sighting) {
 	for n, t := range watched {
 		answer := awaits[t.LAN()](t.Addr)
 		if n == 0 {
@@ -56,6 +60,7 @@ func sightingOf(watched []lan.Target, awaits map[lan.LAN]func(netip.Addr) lan.An
 		}
 		if errors.Is(answer.Err, lan.ErrSilent) {
 			out.silent = t.Addr.String()
+			out.onSharedLAN = isShared[t.LAN()]
 			break
 		}
 	}
