@@ -33,7 +33,9 @@ func statusCommand() *cobra.Command {
 			"\n" +
 			"--watch redraws the status in a terminal until Ctrl-C. In a pipe it prints the status again whenever\n" +
 			"the verdict, a holder or an alarm changes, and with --json as one object per line. It keeps running\n" +
-			"while the daemon is down.",
+			"while the daemon is down.\n" +
+			"\n" +
+			"Both fail after 15 s if the daemon is running but does not reply to their first request.",
 		Example: "  keepmesh status\n  keepmesh status --json | jq '.instances[].owner'\n  keepmesh status --check\n  keepmesh status --wait 2m\n  keepmesh status --watch",
 	}
 	runDirFlag(cmd)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -24,10 +25,11 @@ func awaitHealthy(cmd *cobra.Command, limit time.Duration, isCheck bool) error {
 	}
 	deadline := time.Now().Add(limit)
 	var reported time.Time
-	for {
-		ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
+	for isFirst := true; ; isFirst = false {
+		ctx, cancel := context.WithTimeout(cmd.Context(), pollTimeout(isFirst))
 		s, err := daemon(cmd).Status(ctx)
 		cancel()
+		isHung := isFirst && errors.Is(err, context.DeadlineExceeded)
 		pending, code := s.Pending(), max(s.Code(), 1)
 		if err != nil {
 			pending, code = []string{withRemedy(err).Error()}, 3
@@ -35,9 +37,12 @@ func awaitHealthy(cmd *cobra.Command, limit time.Duration, isCheck bool) error {
 		if len(pending) == 0 {
 			return answer(cmd, s, nil, statusText(cmd, &s))
 		}
-		if time.Now().After(deadline) || !clock.Wait(cmd.Context(), healthPollInterval) {
+		if isHung || time.Now().After(deadline) || !clock.Wait(cmd.Context(), healthPollInterval) {
 			if err != nil && isCheck && !inJSON(cmd) {
 				return checkFailed(cmd, err)
+			}
+			if isHung {
+				return exitError{code: code, text: pending[0]}
 			}
 			if err == nil && inJSON(cmd) {
 				if err := printJSON(cmd.OutOrStdout(), s); err != nil {

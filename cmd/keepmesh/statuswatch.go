@@ -41,12 +41,14 @@ func watchStatus(cmd *cobra.Command) error {
 		defer fmt.Fprintln(out) // the terminal has echoed ^C
 	}
 	c := daemon(cmd)
-	for poll := time.Tick(watchInterval); !hasLostReader(out); {
-		seen := observe(ctx, c)
+	poll := time.Tick(watchInterval)
+	for isFirst := true; !hasLostReader(out); isFirst = false {
+		seen := observe(ctx, c, pollTimeout(isFirst))
 		if ctx.Err() != nil {
 			return nil
 		}
-		if errors.Is(seen.err, client.ErrPermission) {
+		isHung := isFirst && errors.Is(seen.err, context.DeadlineExceeded)
+		if isHung || errors.Is(seen.err, client.ErrPermission) {
 			return seen.err // waiting does not help
 		}
 		if errors.Is(seen.err, client.ErrNoDaemon) {
@@ -64,8 +66,8 @@ func watchStatus(cmd *cobra.Command) error {
 	return nil
 }
 
-func observe(ctx context.Context, c *client.Client) observation {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+func observe(ctx context.Context, c *client.Client, timeout time.Duration) observation {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	s, err := readStatus(ctx, c)
 	return observation{time.Now(), s, err}

@@ -26,6 +26,15 @@ func timeoutsOf(cmd *cobra.Command) *client.Timeouts {
 	return t.(*client.Timeouts)
 }
 
+// pollTimeout limits one request of a command that polls. The first gets more time, because the command gives
+// up if that one times out.
+func pollTimeout(isFirst bool) time.Duration {
+	if isFirst {
+		return queryTimeout
+	}
+	return requestTimeout
+}
+
 // probeDaemon fails if the daemon hangs. It precedes a request with a long timeout in a command that only
 // reads, or that goes on to wait. That request reports any other error.
 func probeDaemon(cmd *cobra.Command) error {
