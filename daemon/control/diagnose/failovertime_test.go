@@ -74,7 +74,7 @@ func TestFailoverTimeWithCloudAddress(t *testing.T) {
 	for _, c := range []struct {
 		term                int64
 		brake, slowedBy     string
-		holder, otherSpeeds string // the configured speeds; empty on an earlier release
+		holder, otherSpeeds string // the configured speeds
 		want                string
 	}{
 		{300, "", "", "quick", "quick", "0.4 s. Clients also wait for the provider to move the address"},
@@ -82,8 +82,6 @@ func TestFailoverTimeWithCloudAddress(t *testing.T) {
 		{2500, "vrrp", "", "auto", "auto", "3.0 s. With cloud_address, failover_speed auto uses VRRP's timing, because a needless move costs the provider's time and all connections. To shorten it, set failover_speed 2."},
 		{2500, "vrrp", "", "vrrp", "vrrp", "3.0 s. The configuration has failover_speed vrrp."},
 		{2500, "vrrp", "lb2", "quick", "auto", "set failover_speed 2 on all nodes (lb2 has auto)"},
-		{2500, "vrrp", "lb2", "quick", "", "3.0 s. lb2 runs an earlier release"},
-		{2500, "vrrp", "", "", "quick", "3.0 s. lb1 runs an earlier release"},
 	} {
 		in := three()
 		holder, own := &in.Others[1].Instances[0], &in.Self.Instances[0]

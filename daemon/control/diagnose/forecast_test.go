@@ -84,7 +84,9 @@ func TestForecast(t *testing.T) {
 			want: ": lb2 takes over within 1.0 s. An earlier, longer lease is still in effect.", tolerance: 1,
 		},
 		{
-			name: "the first lease is still in effect", degrade: func(_ *Input, lb1, _, _ *status.Node) { lb1.Instances[0].LeaseMS = 1000 },
+			name: "the first lease is still in effect", degrade: func(_ *Input, lb1, _, _ *status.Node) {
+				lb1.Instances[0].LeaseMS, lb1.Instances[0].ReservedMS = 1000, 1700
+			},
 			want: ": lb2 takes over within 1.9 s. An earlier, longer lease is still in effect.", tolerance: 1,
 		},
 		{

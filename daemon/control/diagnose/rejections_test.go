@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
@@ -26,10 +27,11 @@ func TestRejectedAdvertsAreNotLostAdverts(t *testing.T) {
 		i := &deaf.Instances[0]
 		i.Refused, i.Refuser, i.RefusedAt = []ipc.Refusal{{Cause: cause, Count: 14}}, "10.0.0.1", deaf.AsOf
 		i.Verdict, i.VerdictText = "vetoed", "vetoed: no advert on the LAN for 13.4s"
+		i.VerdictCode = reasoncode.VerdictLANSilent
 		in.Self, in.Others = in.Others[1], []status.Node{in.Others[0], deaf}
 		for _, asked := range []Input{in, {Self: deaf, Others: []status.Node{in.Self}, Now: now}} {
 			text := strings.Join(Assemble(asked).Warnings, "\n")
-			if want := "VI_1 on lb2 rejected 14 adverts (" + cause; !strings.Contains(strings.ReplaceAll(text, phrase.NoBreak, " "), want) || !strings.Contains(text, advice) || strings.Contains(text, "no advert on the LAN") {
+			if want := "VI_1 on lb2 rejected 14 adverts (" + cause; !strings.Contains(strings.ReplaceAll(text, phrase.NoBreak, " "), want) || !strings.Contains(text, advice) || strings.Contains(text, unheard) {
 				t.Errorf("%s reports for %s:\n%s", asked.Self.Name, cause, text)
 			}
 		}
@@ -38,7 +40,7 @@ func TestRejectedAdvertsAreNotLostAdverts(t *testing.T) {
 			t.Errorf("after another cause was fixed:\n%s", text)
 		}
 		i.RefusedAt = now.Add(-time.Minute)
-		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "rejected") || strings.Contains(text, advice) || !strings.Contains(text, "no advert on the LAN") {
+		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "rejected") || strings.Contains(text, advice) || !strings.Contains(text, unheard) {
 			t.Errorf("a minute later:\n%s", text)
 		}
 	}
@@ -54,12 +56,12 @@ func TestProtocolMismatchIsNotPacketLoss(t *testing.T) {
 		{packet.ProtocolAH, packet.ProtocolVRRP, "VI_1 on lb2: vetoed: lb2 has auth_type AH and lb1 does not"},
 		{packet.ProtocolVRRP, packet.ProtocolAH, "VI_1 on lb2: vetoed: lb1 has auth_type AH and lb2 does not"},
 		{packet.ProtocolVRRP, packet.ProtocolVRRP, unheard},
-		{packet.ProtocolAH, 0, unheard}, // of an older release
 	} {
 		in := three()
 		own, holder := &in.Self.Instances[0], &in.Others[1].Instances[0]
 		own.Protocol, holder.Protocol = c.own, c.holders
 		own.Verdict, own.VerdictText = "vetoed", "vetoed: no advert on the LAN for 13.4s, lb1 holds it"
+		own.VerdictCode = reasoncode.VerdictLANSilent
 		lb1 := Input{Self: in.Others[1], Others: []status.Node{in.Self}, Now: now}
 		for _, asked := range []Input{in, lb1} {
 			s := Assemble(asked)
@@ -68,7 +70,7 @@ func TestProtocolMismatchIsNotPacketLoss(t *testing.T) {
 				t.Errorf("%s reports for protocols %d and %d:\n%s", asked.Self.Name, c.own, c.holders, text)
 			}
 		}
-		if text := Assemble(in).Instances[0].Fencing.Text; strings.Contains(text, unheard) != (c.want == unheard) {
+		if text := Assemble(in).Instances[0].Fencing.Text; strings.Contains(text, "no advert on the LAN") != (c.want == unheard) {
 			t.Errorf("explain would say %q", text)
 		}
 		own.State = "MASTER"
@@ -93,5 +95,5 @@ func TestSinceOfUnreachableHolderIsStable(t *testing.T) {
 	}
 }
 
-// unheard is how release 4c10602d, which sends no verdict code, describes a silent LAN.
-const unheard = "no advert on the LAN"
+// unheard is how an alarm describes a silent LAN.
+const unheard = "lb2 gets no adverts from lb1"

@@ -71,7 +71,7 @@ func TestWhatMakesABackupNoSpareRefusesAMove(t *testing.T) {
 		"lacks all":               {farm().with(func(s *site) { s.node("lb2").Balanced, s.node("lb2").Director = status.Balanced{}, nil }), "tcp 10.0.0.100:80"},
 		"has more":                {farm().balances("lb1", "web", "80").unserved("lb2", status.Obstacle{Virtual: "web443"}), spare},
 		"other names":             {farm().balances("lb2", "group", "80", "443"), spare},
-		"older release":           {farm().unserved("lb2", status.Obstacle{Virtual: "web80"}).with(func(s *site) { s.node("lb2").Balanced = nil }), spare},
+		"unknown services":        {farm().unserved("lb2", status.Obstacle{Virtual: "web80"}).with(func(s *site) { s.node("lb2").Balanced = nil }), spare},
 		"push has reached one":    {farm().balances("lb2", "web", "80").with(pushing(1)), spare},
 		"push has reached both":   {farm().balances("lb2", "web", "80").with(pushing(0)), "tcp 10.0.0.100:443"},
 		"no real server":          {farm().balances("lb2", "group", "80", "443").unserved("lb2", status.Obstacle{Virtual: "group80"}), "none of its real servers of group80"},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 var now = time.Date(2026, 1, 2, 15, 0, 0, 0, time.UTC)
@@ -163,6 +164,7 @@ func TestTakeoverShowsReasonOfResignation(t *testing.T) {
 	in := three()
 	in.Self.Instances[0].Reason = "maintenance: new kernel"
 	in.Others[1].Instances[0].Reason = "10.0.0.2 resigned"
+	in.Others[1].Instances[0].Cause = causeBy(reasoncode.MasterResigned, "10.0.0.2")
 	in.Others[1].AsOf = in.Self.AsOf
 	if got := Assemble(in).Instances[0].OwnerReason; got != "lb2 resigned: maintenance: new kernel" {
 		t.Errorf("got %q", got)
@@ -326,6 +328,7 @@ func TestInternalTrackerIsNotShown(t *testing.T) {
 	in := three()
 	i := &in.Self.Instances[0]
 	i.State, i.Reason, i.Verdict, i.VerdictText = "FAULT", "mute:VI_1 is down: members do not hear it", "mute", "shut: nobody hears it"
+	i.Cause = mutedCause("VI_1")
 	i.Terms = []ipc.Term{{Tracker: "mute:VI_1", State: "down", Fault: true, Cause: "members do not hear it"}, {Tracker: "link:eth0", State: "down", Fault: true}}
 	s := Assemble(in)
 	var b strings.Builder
@@ -344,6 +347,7 @@ func TestSyncGroupFaultNamesTheMember(t *testing.T) {
 	other := inst("FAULT", 100, "10.9.0.2")
 	other.Name, other.VRID, other.VIPs = "VI_2", 52, []string{"10.9.0.100/24"}
 	own.State, own.Reason = "FAULT", "mute:VI_2 is down: members do not hear it"
+	own.Cause, holder.Cause = mutedCause("VI_2"), causeBy(reasoncode.MasterResigned, "10.9.0.2")
 	in.Self.Instances = append(in.Self.Instances, other)
 	holder.Reason, in.Others[0].Live = "10.9.0.2 resigned", true
 	s := Assemble(in)

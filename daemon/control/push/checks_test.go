@@ -28,7 +28,7 @@ func TestScriptIsJudgedByItsRuns(t *testing.T) {
 		{state: down, runs: up, reverse: true, fails: true},
 	} {
 		snap := ipc.Snapshot{Instances: []ipc.InstanceStatus{{
-			Terms:  []ipc.Term{{Tracker: "script:web", State: c.state}},
+			Terms:  []ipc.Term{{Tracker: "script:web", State: c.state, Reverse: c.reverse}},
 			Checks: []ipc.Check{{Tracker: "script:web", Runs: c.runs, Reverse: c.reverse}},
 		}}}
 		got, pending := reportedInstance(&snap.Instances[0], &snap), pendingScripts(&snap)
