@@ -1,5 +1,5 @@
 // Package confine prepares a witness to run as its own unprivileged user. It runs as root before each
-// start of keepmesh-witness@.service, so it also converts the witnesses that b27a3ccf ran as root.
+// start of keepmesh-witness@.service.
 //
 // A witness can replace the files in its directories. Paths are therefore taken only from a mesh.conf that
 // belongs to root, and nothing is done while an unprivileged witness runs.
