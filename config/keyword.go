@@ -26,7 +26,6 @@ type Keyword struct {
 	Support Support `json:"state"`
 	Since   string  `json:"since,omitempty"`   // keepalived version when newer than 2.2.7
 	Args    string  `json:"args,omitempty"`    // what follows the keyword
-	Test    string  `json:"test"`              // empty; earlier releases named a test here
 	Instead string  `json:"instead,omitempty"` // the alternative to a keyword without effect
 	Ours    bool    `json:"ours,omitempty"`    // a keepmesh extension; also valid as "#keepmesh: KEYWORD ARGS"
 	Doc     *Doc    `json:"doc,omitempty"`     // set for every keepmesh extension

@@ -12,8 +12,7 @@ import (
 )
 
 // MaxStore limits the total size of all keys and values in bytes; each key counts 64 bytes more. A
-// snapshot is at most a third larger, which stays below the 256 MiB that releases before capability
-// 4 restore.
+// snapshot is at most a third larger.
 const MaxStore = 128 << 20
 
 // keyOverhead covers the revision and the punctuation of one key in a snapshot.
@@ -23,7 +22,7 @@ const keyOverhead = 64
 var ErrFull = errors.New("the store is full")
 
 // full is the leader's reply to such a write. Apply never returns it, because nodes of different
-// releases must agree on every entry of the log. Releases before capability 4 print it as it is.
+// releases must agree on every entry of the log.
 const full Outcome = "the store is full"
 
 // entrySize returns how much a key and its value count toward MaxStore.

@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -114,27 +113,6 @@ func (n *Node) HearsLeader() bool {
 func (n *Node) Leads() bool {
 	inst, err := n.running()
 	return err == nil && inst.raft.State() == raft.Leader && n.leads.Load() == inst.raft.CurrentTerm()
-}
-
-// TakeLead makes this node the leader, as a leadership transfer would. It is for operations that
-// the current leader cannot perform.
-func (n *Node) TakeLead(ctx context.Context) error {
-	inst, err := n.running()
-	if err != nil {
-		return err
-	}
-	if suffrage(inst.raft, raft.ServerID(n.cfg.ServerID)) != raft.Voter {
-		return errors.New("this node does not vote")
-	}
-	inst.trans.campaign(inst.done)
-	for inst.raft.State() != raft.Leader {
-		select {
-		case <-time.After(leaderPoll):
-		case <-ctx.Done():
-			return fmt.Errorf("%w, because the other nodes did not vote for this one", ErrNoLeader)
-		}
-	}
-	return nil
 }
 
 // Status returns this node's view of the cluster. It never blocks.

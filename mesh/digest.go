@@ -36,17 +36,16 @@ type Instance struct {
 	Vain  uint64 `json:"q,omitempty"`
 	Speed string `json:"z,omitempty"` // failover_speed; empty unless the instance needs a lease or names a time
 	Pool  Pool   `json:"g,omitzero"`
-	// CheckFails is set if a failing check lowers Effective. Nodes before capability 8 do not report it.
+	// CheckFails is set if a failing check lowers Effective.
 	CheckFails bool `json:"w,omitempty"`
-	// Failures has hashes of the weighted checks that fail for the instance or its sync group. Nodes before
-	// capability 12 do not report it.
+	// Failures has hashes of the weighted checks that fail for the instance or its sync group.
 	Failures []uint16 `json:"k,omitempty"`
-	// Leased is set if the instance needs a lease. Nodes before capability 9 do not report it.
+	// Leased is set if the instance needs a lease.
 	Leased bool `json:"l,omitempty"`
 }
 
 // Pool is the state of an instance in its pool (keyword spread) on one node. It is zero for an
-// instance in no pool, and from releases before capability 4.
+// instance in no pool.
 type Pool struct {
 	Name       string `json:"n"`
 	Unit       string `json:"u,omitempty"` // the sync group; empty if the instance is a unit by itself
@@ -82,7 +81,7 @@ type CloudEnd struct {
 	Target    string `json:"t"`
 	Ready     bool   `json:"r,omitempty"` // the node reached the provider's API recently
 	// Instance restricts this identity to one instance. If it is empty, all instances on the
-	// interface use it. Releases before capability 3 use the first CloudEnd for all.
+	// interface use it.
 	Instance string `json:"n,omitempty"`
 	// Address further restricts it to the instance's addresses on another interface, and is the
 	// first of them. Target is empty while that interface's identity is unknown.
@@ -105,7 +104,7 @@ type Consensus struct {
 	Bootstrapped bool   `json:"b,omitempty"` // has Raft state
 	ClusterID    string `json:"i,omitempty"` // identity of that state, once known
 	Proposal     string `json:"p,omitempty"` // hash of the servers that it would form a cluster with
-	Protocol     int    `json:"v,omitempty"` // see consensus.Protocol; 0 before capability 2
+	Protocol     int    `json:"v,omitempty"` // see consensus.Protocol
 	Ready        bool   `json:"r,omitempty"` // it has caught up with the log and may vote
 	Failing      bool   `json:"f,omitempty"` // its disk is not writable
 }

@@ -18,7 +18,7 @@ type meta struct {
 	Term      uint64    `json:"t,omitempty"` // generation of the identity; see package tenure
 	Consensus Consensus `json:"c,omitzero"`
 
-	Capability capability.Version `json:"k,omitempty"` // 0 before capability 5
+	Capability capability.Version `json:"k,omitempty"`
 }
 
 // decodedMeta is a meta together with its decoded announcement.

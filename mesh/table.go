@@ -23,7 +23,7 @@ const (
 	endsBudget = 310 // bytes of Wire.Cloud that share a piece with the rest of Wire
 )
 
-// endKind marks the pieces for the rest of Wire.Cloud. Releases before capability 3 ignore them.
+// endKind marks the pieces for the rest of Wire.Cloud.
 const endKind = "x"
 
 // piece is a part of a node's digest, replaced as a whole.
@@ -198,7 +198,7 @@ func (doc *document) assemble() Digest {
 		case packKind:
 			packs = append(packs, doc.decode(kind, key).pack)
 		case "w":
-			w.Parts = 0 // a release before capability 1, which does not send the count
+			w.Parts = 0 // a count of 0 is omitted
 			_ = json.Unmarshal(body, &w)
 			d.Wire = w.Wire
 		case endKind:

@@ -15,8 +15,7 @@ const (
 	MaxValues = 16
 )
 
-// valuePrefix starts the piece key of a value. Releases before capability 4 relay such pieces
-// without reading them.
+// valuePrefix starts the piece key of a value.
 const valuePrefix = "kv/"
 
 var valueKey = regexp.MustCompile(`^[a-z0-9/_.-]{1,64}$`)

@@ -38,12 +38,11 @@ type Node struct {
 	Role   Role           `json:"Role"`
 	Status Status         `json:"Status"`
 	Boot   uint64         `json:"Boot"`
-	// Term is the generation of the node's identity (see package tenure), not a Raft term. It is 0
-	// before capability 3.
+	// Term is the generation of the node's identity (see package tenure), not a Raft term.
 	Term      uint64    `json:"Term"`
 	Consensus Consensus `json:"Consensus"`
 	PublicKey []byte    `json:"PublicKey"` // uncompressed P-256 point, for link.Identity.PairKey
-	// Capability is what its release can do. Gossip cannot tell capability 4 from 3, and gives 3.
+	// Capability is what its release can do.
 	Capability capability.Version `json:"Capability,omitempty"`
 	// time since its last reply to a direct probe; negative if none
 	Contact time.Duration    `json:"Contact"`

@@ -12,5 +12,5 @@ package reasoncode
 // codes, so a reader must accept ones that it does not know.
 type Code string
 
-// Unspecified is the code of an event from a release before capability 4.
+// Unspecified is the code of an event that an old build has stored without a code.
 const Unspecified Code = "unspecified"

@@ -115,7 +115,7 @@ func (i *instance) preempting(now Instant) bool {
 }
 
 // expiryReason says why the Active_Down_Timer ran out. It runs before the first advert of a
-// takeover, so it avoids fmt. Release 4c10602d parses these texts: keep them as they are.
+// takeover, so it avoids fmt.
 func (i *instance) expiryReason(now Instant) explanation {
 	last := &i.heard[LAN]
 	if i.heard[Mesh].At > last.At {

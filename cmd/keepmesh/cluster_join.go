@@ -232,7 +232,7 @@ func formerFileNote(ctx context.Context, c *client.Client, s *status.Status) str
 	if err != nil || len(own.Instances) > 0 {
 		return ""
 	}
-	files, _ := c.Files(ctx) // an older daemon does not list them
+	files, _ := c.Files(ctx) // the files are optional here
 	file := cmp.Or(files.OwnFile, config.DefaultFile)
 	former := aside.Latest(file)
 	if former == "" {

@@ -103,7 +103,7 @@ func showCommand() *cobra.Command {
 			} else if n := activeVersionNumber(cmd); n > 0 {
 				what = strconv.FormatUint(n, 10)
 			} else if s, err := daemon(cmd).Status(cmd.Context()); err == nil {
-				files, _ := newClient(cmd).Files(cmd.Context()) // an older daemon does not list them
+				files, _ := newClient(cmd).Files(cmd.Context()) // the files are optional here
 				now, _ := daemon(cmd).Configs(cmd.Context())    // a daemon without a cluster has none
 				what, nodeID = cmp.Or(s.Config.File, files.OwnFile, what), cmp.Or(nodeID, now.IDs[now.Node])
 				if s.Config.Version > 0 { // clustering is off

@@ -16,7 +16,7 @@ func TestCommandRefusesBytesThatAnOlderDaemonAlters(t *testing.T) {
 	mergedFrom := func(node string) pushInput {
 		return pushInput{text: bundle("# \ufffd"), made: true, madeFrom: []confmerge.File{{Node: node, Bundle: bundle("# \ufffd")}}}
 	}
-	members := []status.Member{{Name: "old", Capability: int(capability.Turns)}, {Name: "new", Capability: int(capability.SafeDefaults)}}
+	members := []status.Member{{Name: "old", Capability: int(capability.Oldest)}, {Name: "new", Capability: int(capability.SafeDefaults)}}
 	for name, c := range map[string]struct {
 		input     pushInput
 		on        string

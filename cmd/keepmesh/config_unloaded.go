@@ -21,7 +21,7 @@ func hasUnloadedEdit(reported *client.ConfigFile, file *confmerge.File) bool {
 	}
 	loaded, err := versions.Unpack(reported.Loaded)
 	if err != nil {
-		return true // releases before capability 12 do not report it
+		return true
 	}
 	if !slices.Equal(statementsOf(loaded), statementsOf(file.Bundle)) {
 		return true

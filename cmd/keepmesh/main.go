@@ -25,7 +25,7 @@ import (
 )
 
 func main() {
-	if guardian.Role(os.Args) != "cluster" {
+	if guardian.Role() != "cluster" {
 		runtime.MemProfileRate = 0 // only the control process serves a heap profile, whose tables take memory
 	}
 	if os.Getenv(restart.Variable) != "" {
@@ -42,7 +42,7 @@ var others = map[string]func(args []string) int{"keepalived": keepalivedMain, "g
 // keepmesh.
 func dispatch(args []string) int {
 	if os.Getenv(childVariable) != "" {
-		if role := guardian.Role(args); role != "" {
+		if role := guardian.Role(); role != "" {
 			return childMain(role)
 		}
 	}

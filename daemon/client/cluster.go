@@ -22,8 +22,7 @@ type Removed struct {
 	Standby string `json:"standby,omitempty"`
 	// Handover is nil if the node held nothing.
 	Handover *RemovalHandover `json:"handover,omitempty"`
-	// Recorded is set if the node has confirmed that it knows of its removal. A daemon before
-	// capability 13 does not wait for that.
+	// Recorded is set if the node has confirmed that it knows of its removal.
 	Recorded bool `json:"recorded,omitempty"`
 }
 
@@ -66,8 +65,8 @@ type Invite struct {
 
 // Invited is an invitation. Anybody with the token may join.
 type Invited struct {
-	ID    string    `json:"id,omitempty"`   // for RevokeInvitation; releases before capability 4 send none
-	Addr  string    `json:"addr,omitempty"` // the inviting node's cluster address; releases before capability 10 send none
+	ID    string    `json:"id,omitempty"`   // for RevokeInvitation
+	Addr  string    `json:"addr,omitempty"` // the inviting node's cluster address
 	Token string    `json:"token"`
 	Until time.Time `json:"until"`
 	Uses  int       `json:"uses"`

@@ -62,8 +62,7 @@ type ConfigReport struct {
 	OnTrial  bool         `json:"on_trial"`       // it runs the version of the push
 	Back     string       `json:"back,omitempty"` // why it rolled back
 	Detached bool         `json:"detached,omitempty"`
-	// NotVoting says why the node is not ready for leases yet. Releases before capability 7 leave
-	// it empty.
+	// NotVoting says why the node is not ready for leases yet.
 	NotVoting string `json:"not_voting,omitempty"`
 	// ConfirmMS is the time left to confirm the version.
 	ConfirmMS int64 `json:"confirm_ms,omitempty"`
@@ -84,8 +83,8 @@ type ConfigReport struct {
 	HandingOver bool `json:"handing_over,omitempty"`
 }
 
-// ConfirmLeft returns the time left to confirm the version on trial. Releases before capability 3
-// do not report it, so it then falls back to the deadline, which depends on another node's clock.
+// ConfirmLeft returns the time left to confirm the version on trial. If no node reports it, it falls
+// back to the deadline, which depends on another node's clock.
 func (c *Configs) ConfirmLeft() time.Duration {
 	for i := range c.Reports {
 		if ms := c.Reports[i].ConfirmMS; ms > 0 {
@@ -113,8 +112,7 @@ type ConfigCheck struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Outsiders are the foreign routers that share its instances.
 	Outsiders []ConfigOutsider `json:"outsiders,omitempty"`
-	// FollowsOrder means that the node, if it leads a push, uses the announced order of the nodes.
-	// Releases before capability 5 choose their own.
+	// FollowsOrder is always set. Without it, a node before capability 16 takes the lead before a push.
 	FollowsOrder bool `json:"follows_order,omitempty"`
 	// StartsLeases means that an address of the node comes under fencing_policy quorum.
 	StartsLeases bool `json:"starts_leases,omitempty"`
@@ -134,8 +132,7 @@ type ConfigProblem struct {
 	Severity string `json:"severity"`
 	Text     string `json:"text"`
 	Refuses  bool   `json:"refuses,omitempty"`
-	// Known means that the active configuration has the problem too. Releases before capability 7
-	// never set it.
+	// Known means that the active configuration has the problem too.
 	Known bool `json:"known,omitempty"`
 }
 
@@ -214,11 +211,11 @@ type ConfigAnswer struct {
 type ConfigFile struct {
 	Node   string `json:"node"`
 	Packed []byte `json:"packed"` // see versions.Pack
-	// ID selects the file's @id lines. Releases before capability 12 do not report it.
+	// ID selects the file's @id lines.
 	ID string `json:"id,omitempty"`
 	// Edited means that the file has changed since the node loaded it.
 	Edited bool `json:"edited,omitempty"`
-	// Loaded is the packed text that the node runs, if Edited is set. Releases before capability 12 do not report it.
+	// Loaded is the packed text that the node runs, if Edited is set.
 	Loaded []byte `json:"loaded,omitempty"`
 	// Altered is the packed configuration that the node runs, if a reload has kept parts that an error in
 	// the file would remove. Releases before capability 16 do not report it.

@@ -1,13 +1,6 @@
 package client
 
-import (
-	"context"
-	"errors"
-	"net/http"
-)
-
-// ErrNoFiles means that the daemon runs a release before capability 13, which lacks Files.
-var ErrNoFiles = errors.New("the running daemon is of an older release; run `keepmesh restart` first")
+import "context"
 
 // NodeFiles says which files a running daemon uses. They may differ from what mesh.conf says now.
 type NodeFiles struct {
@@ -23,9 +16,5 @@ type NodeFiles struct {
 
 // Files returns the files that the daemon uses.
 func (c *Client) Files(ctx context.Context) (NodeFiles, error) {
-	files, err := get[NodeFiles](ctx, c, "/v1/cluster/files", nil)
-	if refusal, ok := errors.AsType[refusedError](err); ok && refusal.status == http.StatusNotFound {
-		return files, ErrNoFiles
-	}
-	return files, err
+	return get[NodeFiles](ctx, c, "/v1/cluster/files", nil)
 }

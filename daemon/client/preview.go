@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 )
@@ -39,17 +38,9 @@ type ConfigPreview struct {
 	LostServers []string `json:"lost_servers,omitempty"`
 }
 
-// ErrNoPreview means that the daemon runs a release before capability 5, which lacks PreviewConfig
-// and Reattach.
-var ErrNoPreview = errors.New("the running daemon is of a release that cannot show this plan")
-
 // PreviewConfig returns what a switch would do, or why it would be refused. It changes nothing.
 func (c *Client) PreviewConfig(ctx context.Context, q ConfigSwitch) (ConfigPreview, error) {
-	preview, err := post[ConfigPreview](ctx, c, "/v1/config/preview", &q)
-	if refusal, ok := errors.AsType[refusedError](err); ok && refusal.status == http.StatusNotFound {
-		return preview, ErrNoPreview
-	}
-	return preview, err
+	return post[ConfigPreview](ctx, c, "/v1/config/preview", &q)
 }
 
 // Reattach makes a detached node run the cluster's version again. It never affects another node.

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// ErrNoRestart means that the daemon runs a release before capability 4, which lacks Restart.
+// ErrNoRestart means that the daemon runs a build that lacks Restart.
 var ErrNoRestart = errors.New("the running daemon is of a release that cannot restart in place")
 
 // Restart describes a restart that has begun.

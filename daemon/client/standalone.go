@@ -10,7 +10,7 @@ import (
 const standalonePath = "/v1/cluster/standalone"
 
 // StandaloneState is the result of beginning or ending standalone mode, in which a node holds addresses
-// without a majority. Releases before capability 11 leave all fields empty.
+// without a majority.
 type StandaloneState struct {
 	// UntilMajority is set if the mode ends when a majority is back, and not when mesh.conf and the key are fixed.
 	UntilMajority bool `json:"until_majority,omitempty"`

@@ -60,9 +60,6 @@ func TurnToken(h http.Header) string {
 	return ""
 }
 
-// ErrNoTurns means that the daemon is of a release before capability 15, whose commands take no turns.
-var ErrNoTurns = errors.New("the daemon's release takes no turns")
-
 // ErrConflict matches the error of a request that the present state of the cluster forbids.
 var ErrConflict = errors.New("refused in the present state")
 
@@ -113,9 +110,6 @@ func (c *Client) ReserveTurn(ctx context.Context, want TurnRequest, notify func(
 func (c *Client) awaitTurn(ctx context.Context, want TurnRequest, notify func(string)) (*turnStream, string, error) {
 	request, _ := json.Marshal(want) // a string and a boolean cannot fail
 	body, err := c.do(ctx, http.MethodPost, "/v1/turn", nil, request)
-	if refusal, ok := errors.AsType[refusedError](err); ok && refusal.status == http.StatusNotFound {
-		return nil, "", ErrNoTurns
-	}
 	if err != nil {
 		return nil, "", err
 	}

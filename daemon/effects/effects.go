@@ -18,8 +18,7 @@ import (
 type Effects struct {
 	// from config.Diff; secrets are masked unless requested
 	Changes []string `json:"changes,omitempty"`
-	// Redacted has another text for each of Changes, by index, whose arguments may contain a secret. It is nil
-	// before capability 12.
+	// Redacted has another text for each of Changes, by index, whose arguments may contain a secret.
 	Redacted map[int]string `json:"redacted,omitzero"`
 	// Appear, Vanish and Move are virtual addresses with their instances.
 	Appear  []string `json:"appear,omitempty"`
@@ -27,8 +26,7 @@ type Effects struct {
 	Move    []string `json:"move,omitempty"`
 	Restart []string `json:"restart,omitempty"` // instances that restart, each with the cause
 	// Unfenced and Unchecked are the addresses that stay, but lose fencing_policy quorum or their last check.
-	// Between leaves Unfenced to its caller, because the policy also depends on the cluster. Releases before
-	// capability 15 report neither.
+	// Between leaves Unfenced to its caller, because the policy also depends on the cluster.
 	Unfenced  []string `json:"unfenced,omitempty"`
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Pools lists the changes to pools, which alter priorities and so may move addresses.

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// Releases up to 4c10602d stored and sent events without a reason code. This file recovers the
+// Releases up to 4c10602d stored events without a reason code. This file recovers the
 // fields from their sentences. The patterns describe those releases, so they must not follow later
 // changes of wording.
 
@@ -34,9 +34,9 @@ var legacyReasons = []struct {
 	{reasoncode.HolderStalled, regexp.MustCompile(`^the holder's adverts are older`)},
 }
 
-// LegacyCause recovers the code and the peer from the reason that a release before capability 4
+// legacyCause recovers the code and the peer from the reason that a release before capability 4
 // gave for a state. The code is Unspecified if the sentence is not recognised.
-func LegacyCause(reason string) ipc.Cause {
+func legacyCause(reason string) ipc.Cause {
 	for _, known := range legacyReasons {
 		match := known.pattern.FindStringSubmatch(reason)
 		if match == nil {
@@ -52,7 +52,7 @@ func LegacyCause(reason string) ipc.Cause {
 }
 
 // FillLegacy sets Reason, and the fields that can be recovered, in an event that a release before
-// capability 4 stored or sent. Other events are left as they are.
+// capability 4 stored. Other events are left as they are.
 func (e *Event) FillLegacy() {
 	if e.Reason != "" {
 		return
@@ -72,7 +72,7 @@ func (e *Event) fillLegacyState() {
 	if from, to, found := strings.Cut(move, " -> "); found {
 		e.From, e.To = ipc.RouterState(from), ipc.RouterState(to)
 	}
-	cause := LegacyCause(reason)
+	cause := legacyCause(reason)
 	e.Reason = cause.Code
 	e.Peer = cause.Peer
 	e.SilenceMS = legacySilenceMS(e.Text)

@@ -20,12 +20,12 @@ type Check struct {
 	Output      string `json:"Output,omitempty"`      // the last line of the last failed run, escaped; empty while it passes
 	AgeMS       int64  `json:"AgeMS,omitempty"`       // since it began to pass or to fail
 	// StopsDaemon means that the script seems to stop the daemon, which moves the addresses whatever its
-	// weight is. Nodes before capability 15 do not report it.
+	// weight is.
 	StopsDaemon bool `json:"StopsDaemon,omitempty"`
 	// Runs is the result of all runs since the script was added or changed, whatever rise and fall make of
 	// them: TrackerUp, TrackerDown, or TrackerUnknown before the first. It is empty if they differ.
 	Runs string `json:"Runs,omitempty"`
-	// Result is that of the last run, such as "exit 1", if all runs have failed. Nodes before capability 13 report none.
+	// Result is that of the last run, such as "exit 1", if all runs have failed.
 	Result string `json:"Result,omitempty"`
 
 	// GraceMS is how much longer the failure of a script or process is deferred; 0 if it is not. The

@@ -60,9 +60,9 @@ type InstanceStatus struct {
 	Priority       int       `json:"Priority"`
 	Effective      int       `json:"Effective"`
 	Reason         string    `json:"Reason"`
-	Cause          Cause     `json:"Cause,omitzero"` // Reason in fields; zero from releases before capability 4
+	Cause          Cause     `json:"Cause,omitzero"` // Reason in fields
 	Terms          []Term    `json:"Terms,omitempty"`
-	Checks         []Check   `json:"Checks,omitempty"` // releases before capability 4 report none
+	Checks         []Check   `json:"Checks,omitempty"`
 	VIPs           []string  `json:"VIPs"`
 	Excluded       []string  `json:"Excluded,omitempty"` // virtual_ipaddress_excluded, up to MaxExcluded
 	Devs           []string  `json:"Devs,omitempty"`     // see Addresses; empty if all are on Interface
@@ -82,15 +82,13 @@ type InstanceStatus struct {
 	// OffLAN names the members that have instances, but none in a subnet of this one's interface.
 	OffLAN []string `json:"OffLAN,omitempty"`
 	// Apart names the members that this backup has found to hold it on another part of a split LAN.
-	// Releases before capability 10 report none.
 	Apart []string `json:"Apart,omitempty"`
 	// HasMasterScript is set if a script or a FIFO is notified when the instance becomes MASTER.
 	HasMasterScript bool `json:"HasMasterScript,omitempty"`
 	// CloudSpeed is the configured failover_speed of an instance that moves with a cloud_address,
 	// even if that overrides it. Releases that always override it leave this empty.
 	CloudSpeed string `json:"CloudSpeed,omitempty"`
-	// Protocol is the IP protocol of its adverts, which auth_type AH changes; 0 from releases
-	// before capability 3.
+	// Protocol is the IP protocol of its adverts, which auth_type AH changes.
 	Protocol int          `json:"Protocol,omitempty"`
 	Policy   string       `json:"Policy"`
 	Epoch    uint64       `json:"Epoch,omitempty"`   // of its lease; 0 without one
@@ -98,11 +96,10 @@ type InstanceStatus struct {
 	Leased   []netip.Addr `json:"Leased,omitempty"`  // the addresses that the lease covers
 	Mark     string       `json:"Mark,omitempty"`    // see [github.com/keepmesh/keepmesh/vrrp/meshspeaker.Speaker.LeasedAddresses]
 	// PromisedMS is how long a majority of the voters will refuse all these addresses to others,
-	// even if the holder may continue without them. It is negative if there is no such promise, and
-	// 0 from releases before capability 3.
+	// even if the holder may continue without them. It is negative if there is no such promise.
 	PromisedMS int64 `json:"PromisedMS,omitempty"`
 	// ReservedMS is how long the voters would refuse the addresses to others if the holder died
-	// now, including their margin beyond the lease. It is 0 from releases before capability 4.
+	// now, including their margin beyond the lease.
 	ReservedMS int64 `json:"ReservedMS,omitempty"`
 	// TermMS is the lease duration: how long a holder may be silent before others may take over.
 	// Brake is a timing.Brake that says why it is not shorter.
@@ -112,7 +109,6 @@ type InstanceStatus struct {
 	// although Speed is set, Brake says why.
 	PairMS int64 `json:"PairMS,omitempty"`
 	// NoHeir is set for a backup that would wait for its down timer even if the holder's lease is short.
-	// Releases before capability 6 do not report it.
 	NoHeir bool `json:"NoHeir,omitempty"`
 	// HoldsUnleased means that a holder keeps the addresses when it loses the majority (on_mesh_loss hold).
 	HoldsUnleased bool `json:"HoldsUnleased,omitempty"`
@@ -124,7 +120,7 @@ type InstanceStatus struct {
 	UDPPort     uint16          `json:"UDPPort,omitempty"`  // the port of those adverts, if not the peer link's
 	Verdict     string          `json:"Verdict,omitempty"`
 	VerdictText string          `json:"VerdictText,omitempty"`
-	VerdictCode reasoncode.Code `json:"VerdictCode,omitempty"` // the cause of Verdict; empty from releases before capability 4
+	VerdictCode reasoncode.Code `json:"VerdictCode,omitempty"` // the cause of Verdict
 	Heard       []Heard         `json:"Heard,omitempty"`
 	Left        time.Time       `json:"Left,omitzero"`        // when it last left MASTER; set by the control process
 	Strangers   []Stranger      `json:"Strangers,omitempty"`  // routers of other clusters that use its VRID

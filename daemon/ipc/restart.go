@@ -34,7 +34,7 @@ type RestartFailed struct {
 type HandOver struct{}
 
 // HandedOver accompanies one file on its way from an old child through the guardian to a new one.
-// It may come from a child of any release since capability 4.
+// It may come from a child of the previous release.
 type HandedOver struct {
 	Name string `json:"Name"`
 }

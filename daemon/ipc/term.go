@@ -39,9 +39,9 @@ type Term struct {
 	Amount  int    `json:"Amount"`
 	Fault   bool   `json:"Fault,omitempty"`
 	Cause   string `json:"Cause,omitempty"`
-	// Reverse means that Down is the wanted state. Nodes before capability 12 report it only in the Check.
+	// Reverse means that Down is the wanted state.
 	Reverse bool `json:"Reverse,omitempty"`
-	// Value is the number in a tracked file. Nodes before capability 12 do not report it.
+	// Value is the number in a tracked file.
 	Value int `json:"Value,omitempty"`
 }
 
@@ -85,19 +85,8 @@ func (t *Term) IsFailing() bool {
 // Failure is [vrrp.Contribution.Failure].
 func (t *Term) Failure() string { return t.contribution().Failure() }
 
-// CompleteTerms returns a copy of Terms in which Reverse is set, whichever release has reported them.
-func (i *InstanceStatus) CompleteTerms() []Term {
-	terms := slices.Clone(i.Terms)
-	for n := range terms {
-		if check := i.Check(terms[n].Tracker); check != nil {
-			terms[n].Reverse = check.Reverse
-		}
-	}
-	return terms
-}
-
 // HasFailingWeight reports whether a failing tracker with a weight lowers the instance's priority.
-func (i *InstanceStatus) HasFailingWeight() bool { return len(Failures(i.CompleteTerms())) > 0 }
+func (i *InstanceStatus) HasFailingWeight() bool { return len(Failures(i.Terms)) > 0 }
 
 // Failures returns each Failure of the terms.
 func Failures(terms []Term) (list []string) {
@@ -113,7 +102,7 @@ func Failures(terms []Term) (list []string) {
 func (s *Snapshot) Failures() map[string][]string {
 	byInstance := map[string][]string{}
 	for n := range s.Instances {
-		if list := Failures(s.Instances[n].CompleteTerms()); len(list) > 0 {
+		if list := Failures(s.Instances[n].Terms); len(list) > 0 {
 			byInstance[s.Instances[n].Name] = list
 		}
 	}

@@ -69,7 +69,7 @@ const (
 // host's input filter dropped it.
 type Heard struct {
 	From string `json:"from"`
-	// the address of the sender's interface; empty from releases before capability 2
+	// the address of the sender's interface
 	Source    string `json:"source,omitempty"`
 	Kind      Kind   `json:"kind"`
 	Interface string `json:"interface"`

@@ -91,7 +91,7 @@ func parse(b []byte, run uint64) (kind Kind, node, source string, w senderState,
 	if len(b) < head+2 || string(b[8:8+len(magic)]) != magic || binary.BigEndian.Uint64(b[head-8:]) != run {
 		return "", "", "", w, false
 	}
-	// kind, node, echo, source and clock; releases before capability 2 omit the last two
+	// kind, node, echo, source and clock
 	fields, found := make([]string, 5), 0
 	for rest := b[head:]; found < len(fields) && len(rest) > 0 && len(rest) > int(rest[0]); found++ {
 		fields[found], rest = string(rest[1:1+int(rest[0])]), rest[1+int(rest[0]):]

@@ -43,6 +43,6 @@ const (
 	MeshFile   Awaited = "mesh_file"
 	KeyFile    Awaited = "key_file"
 	ConfigFile Awaited = "config_file"
-	// HostName stands for a change of the host's name. Releases before capability 10 ignore it.
+	// HostName stands for a change of the host's name.
 	HostName Awaited = "host_name"
 )

@@ -6,16 +6,14 @@ import (
 	"github.com/keepmesh/keepmesh/checks/bfd"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 )
 
 // Format is the version of the state that this release writes, and the highest that it reads.
-//
-//	1  commit 487fc8fb
-//	2  commit b355b802; adds Daemon.Loaded, Control.Resolved, running delays and scripts, and Daemon.Stopped.
-//	   Commit 99a53bb9 adds Standing.Outdated and 9a6f338b adds Control.Graces, which earlier readers ignore
+// Raise it only if the previous release cannot read the state, because a downgrade then moves the addresses.
 const Format = 2
 
 // Variable is the environment variable that tells a new guardian the descriptor of its Daemon.
@@ -39,6 +37,8 @@ type Verdict struct {
 // Daemon is the guardian's state.
 type Daemon struct {
 	Format int `json:"format"`
+	// Capability is that of the release that has written the state. It is 0 before capability 16.
+	Capability capability.Version `json:"capability,omitempty"`
 
 	// Program is the path at which the binary is installed.
 	Program string `json:"program"`
@@ -61,7 +61,7 @@ type Daemon struct {
 	Mistakes []ipc.ConfigError `json:"mistakes,omitempty"` // the parts of the files that are not active
 	// Instances is how the old release has read Config. The new one must agree.
 	Instances []Instance `json:"instances"`
-	// Loaded is what Config was loaded with; nil in format 1.
+	// Loaded is what Config was loaded with.
 	Loaded *Loaded `json:"loaded,omitempty"`
 	// Refused is why the last reload was refused; nil if it was not.
 	Refused *ipc.ConfigError `json:"refused,omitempty"`

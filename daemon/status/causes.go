@@ -60,6 +60,7 @@ const (
 	CauseNoQuorum              Cause = "no_quorum"                // the node reaches no majority of the voters
 	CauseNoRoute               Cause = "no_route"                 // the queried node has no route to a node
 	CauseNodeBusy              Cause = "node_busy"                // a node is late with its report
+	CauseOlderRelease          Cause = "older_release"            // a member is older than the previous release
 	CauseOversize              Cause = "oversize"                 // the cluster is larger than its bootstrap_expect
 	CauseOwnPortBlocked        Cause = "own_port_blocked"         // other nodes cannot connect to the queried node
 	CausePacketLoop            Cause = "packet_loop"              // packets loop between directors

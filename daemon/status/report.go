@@ -50,8 +50,7 @@ type Member struct {
 	Wire    []string `json:"wire,omitempty"`    // its peer link addresses, one for each path
 	Page    string   `json:"page,omitempty"`    // URL of its web page
 	Release string   `json:"release,omitempty"` // the version of keepmesh; empty if unknown
-	// Capability numbers what the member's release can do; see package mesh/capability. It is 0 if
-	// the queried node is from before capability 5.
+	// Capability numbers what the member's release can do; see package mesh/capability.
 	Capability int `json:"capability,omitempty"`
 	// LastSeen is when an unreachable member was last heard, by the queried node's clock. It is zero
 	// for a reachable member, or if the time is unknown.

@@ -9,7 +9,7 @@ type Director struct {
 	// Unserved lists the virtual servers without a real server that takes new clients.
 	Unserved []Obstacle `json:"unserved,omitempty"`
 	// Unchecked names the virtual servers for which the node has checked no real server, as under
-	// ha_suspend. Releases before capability 10 report neither this nor Better.
+	// ha_suspend.
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Better has an entry for each instance or sync group that the node holds although others serve better.
 	Better []BetterDirectors `json:"better,omitempty"`
@@ -31,7 +31,7 @@ type Obstacle struct {
 	// IsOutage, in Unserved, means that the node gets the clients, and that the real servers are dead. It is
 	// not set with a sorry server, or if an operator has drained the last live server.
 	IsOutage bool `json:"outage,omitempty"`
-	// Sorry is the address of the sorry server, if that gets the clients. Releases before capability 14 report none.
+	// Sorry is the address of the sorry server, if that gets the clients.
 	Sorry string `json:"sorry,omitempty"`
 }
 

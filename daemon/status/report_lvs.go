@@ -193,10 +193,9 @@ type LVS struct {
 
 // MissingReport is a member that has not reported its virtual servers.
 type MissingReport struct {
-	Node     string `json:"node"`
-	Reason   string `json:"reason"`
-	Down     bool   `json:"down,omitempty"`     // gossip has declared it dead
-	Outdated bool   `json:"outdated,omitempty"` // its release, before capability 6, has no such report
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
+	Down   bool   `json:"down,omitempty"` // gossip has declared it dead
 }
 
 // Server returns a real server and its virtual server by keepalived's names, or nil for both.

@@ -23,7 +23,7 @@ type Node struct {
 	LateTimers uint64 `json:"late_timers,omitempty"`
 	// the longest stall in 100 days; null if there was none
 	Standstill *Standstill `json:"standstill,omitempty"`
-	Pace       *Pace       `json:"pace,omitempty"`     // null from releases before capability 3 and without a mesh
+	Pace       *Pace       `json:"pace,omitempty"`     // null without a mesh
 	Ordinary   string      `json:"ordinary,omitempty"` // why the vrrp process has no real-time scheduling
 	// Refused counts, by cause, the rejected packets that belong to no instance. RefusedAt is the
 	// time of the last one.
@@ -35,8 +35,7 @@ type Node struct {
 	Alarms       []Alarm             `json:"alarms,omitempty"`   // the alarms that the node raises itself
 	Flaws        []Flaw              `json:"flaws,omitempty"`
 	DefaultFence DefaultFence        `json:"default_fence,omitzero"`
-	// StrictGateways are the instances whose traffic vrrp_strict drops, if the node forwards packets. Releases
-	// before capability 15 report none.
+	// StrictGateways are the instances whose traffic vrrp_strict drops, if the node forwards packets.
 	StrictGateways []string `json:"strict_gateways,omitempty"`
 	// Maintenance and Holds are operators' requests. Their times are by the node's clock, which
 	// read Clock when it made the report.
@@ -54,23 +53,22 @@ type Node struct {
 	VirtualMACs []string   `json:"virtual_macs,omitempty"`
 	// addresses whose holder advertises but does not reply to the node's probes
 	Mute    []Stranger `json:"mute,omitempty"`
-	Release string     `json:"release,omitempty"` // the version of keepmesh; empty for releases before capability 4
+	Release string     `json:"release,omitempty"` // the version of keepmesh
 	KeyIDs  []string   `json:"key_ids,omitempty"` // identify the cluster keys that it accepts, the primary key first
 	// Unheard marks a member that gossip has forgotten or not found yet. Only its identity and Signs are set.
 	Unheard bool `json:"-"`
 	// URL of its web page; empty if other machines cannot reach it
 	Page string `json:"page,omitempty"`
-	// Voters are the voters on leases as this node sees them; empty if it uses no leases or has a
-	// release before capability 4. Gateways has the first hop of each path to the nodes without a
-	// direct one.
+	// Voters are the voters on leases as this node sees them. Gateways has the first hop of each path to the
+	// nodes without a direct one.
 	Voters   []ipc.VoterState        `json:"voters,omitempty"`
 	Gateways map[string][]netip.Addr `json:"gateways,omitempty"`
-	Director *Director               `json:"director,omitempty"` // null without virtual servers, and before capability 6
+	Director *Director               `json:"director,omitempty"` // null without virtual servers
 	// Balanced has the services for which the node has real servers. It is empty without any, and nil if
-	// they are unknown, as before capability 13.
+	// they are unknown.
 	Balanced Balanced `json:"balanced,omitzero"`
 	// StartupDelayMS is how long after AsOf the node ignores adverts and takes nothing over, because of
-	// vrrp_startup_delay or vrrp_delay_after_boot. Releases before capability 13 report 0.
+	// vrrp_startup_delay or vrrp_delay_after_boot.
 	StartupDelayMS int64 `json:"startup_delay_ms,omitempty"`
 
 	// Late means that the node missed the deadline although gossip still hears it. Signs are the

@@ -62,7 +62,7 @@ func (l *LVS) Write(w io.Writer, now time.Time) {
 
 func (v *VirtualServer) write(w io.Writer, now time.Time) {
 	state := v.State
-	if !v.Since.IsZero() { // before capability 13, it is zero if the virtual server was never up
+	if !v.Since.IsZero() {
 		state += " for " + phrase.Age(now.Sub(v.Since))
 	}
 	fmt.Fprintf(w, "%s  %s  %s, live weight %d, quorum %d", v.Name, v.Scheduler, state, v.LiveWeight, v.Quorum)

@@ -22,7 +22,7 @@ type Claim struct {
 // maximum delay of a sign of life; an older one may predate the claim
 const answerTime = time.Second
 
-// Word is a member's reply to a Claim. A member with a release before capability 3 never objects.
+// Word is a member's reply to a Claim.
 type Word struct {
 	Node  string `json:"node,omitempty"` // the member that replies
 	Old   bool   `json:"-"`              // the member's release does not know claims
@@ -38,7 +38,7 @@ type Word struct {
 	// member that runs or has stayed has met another copy of it, because copies must not vouch for
 	// each other.
 	Waits bool `json:"waits,omitempty"`
-	// Stayed is Verdict.Stayed of a waiting member. A release before capability 10 does not send it.
+	// Stayed is Verdict.Stayed of a waiting member.
 	Stayed  bool     `json:"stayed,omitempty"`
 	Met     []string `json:"met,omitempty"`
 	Product string   `json:"product,omitempty"` // product UUID of the member's machine
@@ -112,8 +112,7 @@ func (r *Register) raise(node string, term uint64) bool {
 	return true
 }
 
-// Superseded reports whether a later term has replaced the given one. Terms start at 1; a release
-// before capability 3 reports none.
+// Superseded reports whether a later term has replaced the given one. Terms start at 1.
 func (r *Register) Superseded(node string, term uint64) bool {
 	return term != 0 && term < r.Terms[node]
 }

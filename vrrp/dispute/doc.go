@@ -23,8 +23,7 @@
 //   - A Notice expires by the clock of its receiver, so a late one has no effect. A refusal is final.
 //   - Without an answer the priorities decide after contestTime, so two holders do not remain.
 //
-// A Notice travels as a query of the veto. Releases before capability 8 answer that they hold the
-// addresses, which leaves the decision to the priorities.
+// A Notice travels as a query of the veto.
 //
 // The package is pure: it does no I/O and reads no clock.
 package dispute

@@ -18,8 +18,7 @@ const (
 	// ByProbes means that the sender has reached its LAN, where the address was silent. That LAN may
 	// be one half of a split one, with a gateway of its own.
 	ByProbes
-	// ByProvider means that a cloud provider sends the clients to the sender. 9a6f338b also sends it
-	// after a reply from the gateway.
+	// ByProvider means that a cloud provider sends the clients to the sender.
 	ByProvider
 )
 

@@ -162,7 +162,7 @@ func (h *Holder) forgetOldRequests(now vrrp.Instant, n int) {
 func (h *Holder) send(now vrrp.Instant, n int, claims, freed []*part) {
 	v := h.voters[n]
 	urgent, rest := h.urgent.duration, h.rest.duration
-	switch { // a release before capability 3 cannot parse a request with two durations
+	switch { // a voter gets two durations only once it is known to support them
 	case v.id == h.self:
 	case v.votesAt != 0: // it has granted nothing yet, and needs to know when to expect the next request
 		rest = urgent

@@ -10,8 +10,8 @@ import (
 // Consent says whether a voter's node supports short leases.
 type Consent uint8
 
-// Values of Consent. A voter of a release before capability 3 sends Unsupported, and its node never
-// takes over early.
+// Values of Consent. Unsupported is the zero value, and stands for a voter whose promise has not
+// arrived yet.
 const (
 	Unsupported Consent = 0
 	Agrees      Consent = 2
@@ -28,7 +28,7 @@ const (
 	Short        Reason = iota // it uses its short duration
 	NotRequested               // it has no short duration
 	Shared                     // it shares its duration with a group that needs the long one
-	OldVoter                   // a voter runs a release before capability 3
+	OldVoter                   // a voter is Unsupported
 	TooFew                     // the other reachable voters are not a majority, so no node could take over early
 	TooFar                     // the round trip to a majority is too long
 )

@@ -24,13 +24,12 @@ type Tail uint8
 
 // Values of Tail.
 const (
-	TailUnknown Tail = iota // the voter runs a release before capability 5, which never shortens a promise
+	TailUnknown Tail = iota // no promise has arrived yet
 	NoTail
 	HasTail
 )
 
-// Tails is a reserved Address. On the wire, Request.Shorten is a release of it, which voters of
-// releases before capability 5 ignore.
+// Tails is a reserved Address. On the wire, Request.Shorten is a release of it.
 const Tails Address = 0
 
 // inheritedFor is how long a Holder keeps the leases of its predecessor. The control process, which

@@ -10,8 +10,7 @@ import (
 // and the UrgentDuration of its requests applies to them.
 //
 // Urgency is not stored in a voter's Memory, where everything is promised for the longer Duration.
-// A voter that restarts with that memory, even in a release before capability 3, therefore promises
-// too much at worst.
+// A voter that restarts with that memory therefore promises too much at worst.
 //
 // A holder learns from a new session that it may have lost addresses. When only its urgent
 // addresses expire, the session in the Memory continues. So a holder with urgent addresses is given

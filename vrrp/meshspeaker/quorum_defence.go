@@ -12,7 +12,7 @@ import (
 
 // A holder in standalone mode ends that mode when it keeps hearing another holder. So a holder with a lease
 // keeps advertising for that long, instead of yielding to the higher priority. It does yield afterwards,
-// since the other node may have been forced, or may run a release before capability 12.
+// since the other node may have been forced.
 
 // declarationDelay is how long after a peer's return its advert may have overtaken its declaration. A request
 // to preempt is repeated a little later.

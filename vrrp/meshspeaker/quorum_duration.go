@@ -117,8 +117,7 @@ func (q *Quorum) LeaseDuration(id vrrp.InstanceID) (duration time.Duration, brak
 }
 
 // WaitsForVRRPTimer reports whether the leases of an instance last so long that its heirs may not
-// claim it before their VRRP timers expire. Those of releases before capability 6 give up after the
-// long duration.
+// claim it before their VRRP timers expire.
 func (q *Quorum) WaitsForVRRPTimer(id vrrp.InstanceID) bool {
 	duration, _ := q.LeaseDuration(id)
 	return duration > 0 && lease.Promise(duration)+lease.RetryInterval >= q.long

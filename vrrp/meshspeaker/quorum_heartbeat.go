@@ -29,7 +29,7 @@ func (q *Quorum) sendHeartbeats(now vrrp.Instant, renews bool) {
 		switch {
 		case !short:
 			r.Duration, r.UrgentDuration = q.long, 0
-		case !p.ListensOnLAN: // a release before capability 3 cannot parse two durations
+		case !p.ListensOnLAN: // also until its first promise has arrived
 			r.Duration, r.UrgentDuration = r.Shortest(), 0
 		}
 		_ = q.link.SendRequest(p, &r)

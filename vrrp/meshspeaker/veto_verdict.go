@@ -67,7 +67,7 @@ func (vs *Vetoes) HoldersApart(id vrrp.InstanceID) (names []string) {
 
 // lanSilentText explains a verdict whose cause is that no advert arrives on the LAN.
 func lanSilentText(d *veto.Detail, nodeName func(veto.NodeID) string) string {
-	text := "no advert on the LAN" // release 4c10602d searches for this phrase
+	text := "no advert on the LAN"
 	if d.LANSilent > 0 {
 		text += " for " + d.LANSilent.Round(100*time.Millisecond).String()
 	}
@@ -127,7 +127,6 @@ func (vs *Vetoes) ahMismatch(in *instance, holder veto.NodeID) string {
 	if ours {
 		has, lacks = lacks, has
 	}
-	// Release 4c10602d searches for " has auth_type AH and ".
 	return has + " has auth_type AH and " + lacks + " does not, so neither reads the other's adverts"
 }
 

@@ -61,8 +61,7 @@ type Nonce uint64
 // The flags of a Nonce.
 const (
 	isPoll Nonce = 1 << 62 // never set by the veto or an election
-	// Agreed marks the reply of a holder that sends heartbeats when it misses polls. Releases before
-	// capability 7 return the nonce unchanged.
+	// Agreed marks the reply of a holder that sends heartbeats when it misses polls.
 	Agreed Nonce = 1 << 61
 	// Unscheduled marks the reply of a holder without real-time scheduling, whose heartbeats may be late.
 	Unscheduled Nonce = 1 << 60

@@ -56,7 +56,7 @@ const (
 	BrakeUnscheduled Brake = "unscheduled" // the process has no real-time scheduling
 	BrakeUngated     Brake = "ungated"     // the kernel has no gate
 	BrakeKept        Brake = "kept"        // on_mesh_loss hold: an isolated holder keeps its addresses
-	BrakeEarlier     Brake = "earlier"     // a voter runs a release before capability 3
+	BrakeEarlier     Brake = "earlier"     // see lease.OldVoter
 	BrakeKeepalived  Brake = "keepalived"  // a router outside the mesh advertises the instance
 	BrakeVoters      Brake = "voters"      // too few other voters reply to grant a takeover
 	BrakeFar         Brake = "far"         // a voter that is needed has a long round trip
@@ -64,7 +64,7 @@ const (
 
 	// These apply only under the availability policy; see package pair.
 	BrakeNoPair      Brake = "no-pair"      // more than two nodes have instances
-	BrakePeer        Brake = "peer"         // the other node has no timed speed, or runs a release before capability 7
+	BrakePeer        Brake = "peer"         // the other node has no timed speed
 	BrakeNoReply     Brake = "no-reply"     // the holder does not reply to polls
 	BrakeNoProbes    Brake = "no-probes"    // probes cannot tell whether the holder's address is alive
 	BrakeNoNeighbour Brake = "no-neighbour" // the gateway, or without one any third host, does not reply

@@ -106,10 +106,9 @@ type Answer struct {
 	Source netip.Addr
 	// Candidate is set if it is able to take over now.
 	Candidate bool
-	// LinkLost is set by a holder with Links.Lost. Releases before capability 12 neither set nor read it.
+	// LinkLost is set by a holder with Links.Lost.
 	LinkLost bool
 	// Standalone marks the unsolicited answer with which a holder in standalone mode precedes its adverts.
-	// Releases before capability 12 ignore that answer, because they know no query with its nonce.
 	Standalone bool
 	// LANHeard is the time since it last heard the holder in question on the LAN, or Never.
 	LANHeard time.Duration

@@ -28,8 +28,7 @@ const (
 	Split                          // the holder serves another part of the LAN
 )
 
-// verdicts has the keyword of each verdict, and the reason for those that take over. Release
-// 4c10602d parses the reasons of Stalled, NoReply and NoAnswer, so they must not change.
+// verdicts has the keyword of each verdict, and the reason for those that take over.
 var verdicts = [...]struct {
 	word   string
 	code   reasoncode.Code

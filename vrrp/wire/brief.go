@@ -19,8 +19,7 @@ var growing = [...]struct{ from, to int }{{37, 40}, {43, 48}, {61, roundEnd}}
 const (
 	roundEnd = headerSize + 16
 	// readsBrief is set beside lease.Agrees in the Promise of a node that understands the brief
-	// form. Releases before capability 3 see an unknown consent, which does not forbid short
-	// leases.
+	// form.
 	readsBrief   = 1 << 8
 	readsBriefAt = headerSize + 38 // that bit's byte
 )

@@ -169,7 +169,7 @@ func (c *codec) promise(a *lease.Answer) {
 	number(c, 8, &a.Session)
 	c.counter(&a.Set)
 	wait := a.Wait
-	if a.Session != 0 { // Consent takes the place of Wait; releases before capability 3 send 0 and ignore it
+	if a.Session != 0 { // Consent takes the place of Wait
 		if wait = time.Duration(a.Consent); a.Consent == lease.Agrees {
 			wait |= readsBrief
 		}

@@ -27,7 +27,7 @@
 //	Answer:  nonce (8), kind, flags, priority, age of its last advert (8),
 //	         age of the last advert it heard (8), source address
 //	Unheard, Yield, Decline, Verify: nonce (8)
-//	Released: nanoseconds since the sender ran its MASTER scripts (8); 0 before capability 8
+//	Released: nanoseconds since the sender ran its MASTER scripts (8)
 //	Packet:  source address, length (2), a VRRP message of that length
 //	Verified: nonce (8), outcome, address asked for, MAC address (6)
 //
@@ -35,8 +35,8 @@
 // numbers have 8 bytes, in the order of the structures; lists are counted by a byte each, before
 // the first of them. A Promise has Wait, or with a Session Consent in its place and Tail in bits 9
 // and 10 of that number. Shorten is a last release, of the address [lease.Tails]. Held and Urgent
-// of a claim are bits 0 and 1 of one byte: a release before capability 3 reads an urgent claim as
-// one that is neither. UrgentDuration is left out where it is 0. Those that repeat the last one are
+// of a claim are bits 0 and 1 of one byte.
+// UrgentDuration is left out where it is 0. Those that repeat the last one are
 // brief: see brief.go.
 //
 // # Replay

@@ -30,7 +30,7 @@ type deliveryReply struct {
 	Error     string   `json:"error,omitempty"`   // why the attempt has failed; an older reporter also needs it with IsRunning
 	Mailed    []string `json:"mailed,omitempty"`  // the recipients that have got the mail
 	IsRunning bool     `json:"running,omitempty"` // the attempt has not ended yet
-	IsRefused bool     `json:"refused,omitempty"` // the error is a Refusal; nodes of capability 10 and before may not say so
+	IsRefused bool     `json:"refused,omitempty"` // the error is a Refusal
 }
 
 type attemptKey struct {

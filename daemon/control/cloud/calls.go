@@ -350,7 +350,7 @@ func (s *Service) readElsewhere(u *unit) ([]provider.Place, error) {
 		}
 		var places []provider.Place
 		if err := s.host.Call(ctx, m.Name, placesPath, placesOrder{u.parts[0].Instance.Instance}, &places); err != nil {
-			continue // it may run a release before capability 3
+			continue
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

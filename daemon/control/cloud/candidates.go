@@ -25,7 +25,7 @@ func (s *Service) candidate(ctx context.Context, u *unit, node mesh.Node) candid
 	if c.state != available {
 		return c
 	}
-	if state, err := s.stateOf(ctx, node.Name); err == nil { // releases before capability 10 only gossip their IDs
+	if state, err := s.stateOf(ctx, node.Name); err == nil {
 		node.Digest.Wire.Cloud = state.Ends
 	}
 	node.Status = mesh.Alive

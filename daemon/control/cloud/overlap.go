@@ -17,7 +17,7 @@ import (
 // it has resigned. Without renewals it expires.
 
 const (
-	overlapPath     = "/v1/node/cloud/overlap" // releases before capability 4 do not have it
+	overlapPath     = "/v1/node/cloud/overlap"
 	overlapTime     = 5 * time.Second
 	overlapInterval = time.Second // between renewals, and the timeout of each
 )

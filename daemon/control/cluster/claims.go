@@ -19,18 +19,15 @@ import (
 	"github.com/keepmesh/keepmesh/mesh/tenure"
 )
 
-// claimReply is a node's reply to another node's claim of its identity. Releases before
-// capability 3 only fill in Removed.
+// claimReply is a node's reply to another node's claim of its identity.
 type claimReply struct {
 	Removed bool `json:"removed"`
-	// Rejoin is set with Removed if the asking node was replaced, and may join as a new node. Releases
-	// before capability 8 ignore it.
+	// Rejoin is set with Removed if the asking node was replaced, and may join as a new node.
 	Rejoin bool `json:"rejoin,omitempty"`
 	// RecoveredAt is set with Rejoin if the survivor of a pair has replaced the asking node; see
 	// consensus.Roster.RecoveredAt.
 	RecoveredAt uint64 `json:"recovered_at,omitempty"`
-	// IsServer is set with Removed while Raft has not dropped the asking node. Releases before capability 13
-	// do not set it.
+	// IsServer is set with Removed while Raft has not dropped the asking node.
 	IsServer bool     `json:"server,omitempty"`
 	Members  []string `json:"members,omitempty"` // addresses of the members that the replying node sees alive
 	tenure.Word

@@ -156,7 +156,7 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 	m.keys = newKeyring(cfg.EncryptKeyFile, a.keys, id, m.mesh)
 	m.invitations = &invitationStore{raft: raft, primaryKeyID: m.keys.primaryID, explain: m.ExplainError}
 	m.rotator = &keyRotator{
-		name: cfg.NodeName, uuid: id.UUID(), keys: m.keys, peers: m.peers, state: raft.State,
+		name: cfg.NodeName, uuid: id.UUID(), keys: m.keys, peers: m.peers, view: m.View, state: raft.State,
 		transport: m.transport, newTransport: port.HTTPTransport, revokeInvitations: m.invitations.revokeAll, event: m.proc.Event,
 	}
 	m.voters.saved = readVoters(cfg.DataDir, id.UUID(), raft.StoredClusterID())

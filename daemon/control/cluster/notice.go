@@ -16,8 +16,7 @@ import (
 
 const (
 	noticePath = "/v1/cluster/removed"
-	// noticeTimeout is how long a node may take to record its removal. Releases before capability 13 do not
-	// know the notice, and ask by themselves once they miss their leader.
+	// noticeTimeout is how long a node may take to record its removal.
 	noticeTimeout = 15 * time.Second
 	// removalPoll is the pause between two checks of a removal's progress.
 	removalPoll = 50 * time.Millisecond

@@ -72,8 +72,7 @@ const resetDelay = 100 * time.Millisecond
 
 const lastEntryPath = "/v1/cluster/last"
 
-// lastEntry is a node's last log entry, with its UUID and cluster ID. Releases before capability 3
-// send only the entry.
+// lastEntry is a node's last log entry, with its UUID and cluster ID.
 type lastEntry struct {
 	consensus.Last
 	Self       string `json:"self,omitempty"`

@@ -14,7 +14,7 @@ import (
 // others cannot tell it from a router outside the cluster, which they would allow for during a whole day.
 // So each node gossips the source addresses that it has given up.
 
-// previousSourcesKey is the gossip value with those addresses. Nodes before capability 10 ignore it.
+// previousSourcesKey is the gossip value with those addresses.
 const previousSourcesKey = "previous-sources"
 
 const maxPreviousSources = 8

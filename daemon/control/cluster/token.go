@@ -136,8 +136,7 @@ type joinRequest struct {
 	HostProof []byte `json:"try,omitempty"` // the same each time this host asks
 	// Addresses are the host's virtual addresses, if it joins only on condition that none is lost.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
-	// Callback is neither sent nor read before capability 10.
-	Callback *callback `json:"callback,omitempty"`
+	Callback  *callback    `json:"callback,omitempty"`
 }
 
 func parseJoinRequest(text []byte) (*joinRequest, error) {
@@ -163,7 +162,7 @@ type joinResponse struct {
 	Operator bool     `json:"operator"` // the certificates come from the operator's CA
 	// IsPolicyNamed means that Policy is from the inviter's mesh.conf. Before capability 16 it is the cluster's.
 	IsPolicyNamed bool `json:"policy_named,omitempty"`
-	// Size is the cluster's bootstrap_expect. It is 0 if no node has one, and before capability 11.
+	// Size is the cluster's bootstrap_expect. It is 0 if no node has one.
 	Size int `json:"size,omitempty"`
 	// Lost lists those of joinRequest.Addresses that would be lost. If there are any, the host is not
 	// admitted and the other fields are empty.

@@ -15,8 +15,7 @@ import (
 // An IPv6 instance sends from a link-local address, while unicast_peer usually lists global ones. Each node
 // gossips its own, or the others would take them for routers outside the cluster.
 
-// unicastAddressesKey is the gossip value with those addresses, of 16 bytes each. Nodes before capability 10
-// ignore it.
+// unicastAddressesKey is the gossip value with those addresses, of 16 bytes each.
 const unicastAddressesKey = "unicast-addresses"
 
 // ownUnicastAddresses returns the global IPv6 addresses by which unicast_peer lists this node. If its own

@@ -49,8 +49,8 @@ func (d *director) outdate(name string) {
 	}
 }
 
-// updateSource records the claim of a request. It returns nil if the sender claims nothing, as a
-// director before capability 7 never does. The caller holds mu.
+// updateSource records the claim of a request. It returns nil if the sender claims nothing.
+// The caller holds mu.
 func (d *director) updateSource(request *copyRequest) *source {
 	s := d.sources[request.From]
 	switch {

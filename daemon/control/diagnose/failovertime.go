@@ -30,7 +30,7 @@ var brakeTexts = map[timing.Brake]string{
 	timing.BrakeLoss:       "High packet loss between HOLDER and its backup",
 
 	timing.BrakeNoPair:      "With several backups, failover_speed needs fencing_policy quorum",
-	timing.BrakePeer:        "failover_speed must name a time on both nodes, and neither may run an earlier release",
+	timing.BrakePeer:        "failover_speed must name a time on both nodes",
 	timing.BrakeNoReply:     "HOLDER does not reply to its backup on the peer link",
 	timing.BrakeNoProbes:    "Probes on this LAN cannot tell whether HOLDER is alive, so VRRP's timer applies",
 	timing.BrakeNoNeighbour: "The gateway does not reply, or the LAN has none and no other host replies, so the backup cannot rule out its own fault",
@@ -126,8 +126,6 @@ func (r *router) cloudSpeedText() string {
 	}
 	slow := r.views[at].inst
 	switch {
-	case slow.CloudSpeed == "" && slow.Routed:
-		return name + " runs an earlier release, which always uses VRRP's timing with cloud_address"
 	case timing.Speed(slow.CloudSpeed) != timing.SpeedAuto:
 		return ""
 	case slowedBy != "":

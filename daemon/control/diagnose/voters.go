@@ -68,8 +68,7 @@ func votesDespiteLoss(candidate, voter *status.Node) bool {
 	return voter != nil && voter.Signs.Lossy && isTrusted(candidate) && voterContact(candidate, voter.Name).State == lease.Voting
 }
 
-// voterContact returns the state of a voter as n sees it. It is empty for a release before
-// capability 4.
+// voterContact returns the state of a voter as n sees it.
 func voterContact(n *status.Node, voter string) ipc.VoterState {
 	if at := slices.IndexFunc(n.Voters, func(v ipc.VoterState) bool { return v.Node == voter }); at >= 0 {
 		return n.Voters[at]

@@ -48,8 +48,7 @@ type Host interface {
 	// Publish gossips a small value of this node under a key, until the mesh session ends. An empty
 	// value withdraws the key. It fails without a mesh, and beyond the limits of mesh.PublishValue.
 	Publish(key string, value []byte) error
-	// PeerValues returns what the Members have published under a key, by node name. Releases before
-	// capability 4 publish nothing.
+	// PeerValues returns what the Members have published under a key, by node name.
 	PeerValues(key string) map[string][]byte
 
 	// Event adds to the event log. The instance may be empty.

@@ -164,7 +164,7 @@ func (n *Notifier) inheritFIFO(f *fifo) bool {
 	f.file = &fifoFile{fd: fd, made: slices.Contains(state.OwnFIFOs, f.cfg.Path)}
 	at := slices.IndexFunc(state.Notifier.FIFOs, func(saved restart.FIFO) bool { return saved.Path == f.cfg.Path })
 	if at < 0 {
-		n.startScript(f) // a predecessor of format 1 has terminated its reader
+		n.startScript(f) // the predecessor has saved no reader for it
 	} else if reader := state.Notifier.FIFOs[at].Reader; reader != nil {
 		f.run = n.adopt(reader, func(r script.Result) { n.readerEnded(f, r) })
 	}

@@ -22,11 +22,11 @@ type resignOrder struct {
 	Instances []string `json:"instances"`
 	Cause     string   `json:"cause"`
 	// To is the new holder, so that a late order can be rejected once that node has stopped
-	// waiting. Releases before capability 3 do not know this field.
+	// waiting.
 	To string `json:"to,omitempty"`
-	// NamesAtTarget are the names that To has for the instances. Releases before capability 9 send none.
+	// NamesAtTarget are the names that To has for the instances.
 	NamesAtTarget []string `json:"names_at_target,omitempty"`
-	// Force hands over even if a cloud provider fails. Releases before capability 10 ignore it.
+	// Force hands over even if a cloud provider fails.
 	Force bool `json:"force,omitempty"`
 }
 

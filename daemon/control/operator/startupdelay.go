@@ -9,7 +9,7 @@ import (
 )
 
 // endDelayPath is where the target of a forced failover is ordered to end its startup delay. Only nodes
-// that report such a delay get the order, so releases before capability 13 never do.
+// that report such a delay get the order.
 const endDelayPath = "/v1/node/end-startup-delay"
 
 // endTargetDelay ends the startup delay of the new holder, which would ignore the resignation.

@@ -17,7 +17,7 @@ import (
 
 // termsByRuns returns the terms of an instance, with the state of each script that its runs lead to.
 func termsByRuns(i *ipc.InstanceStatus) []ipc.Term {
-	terms := i.CompleteTerms()
+	terms := slices.Clone(i.Terms)
 	for _, check := range i.Checks {
 		if check.Runs != "" {
 			terms = slices.DeleteFunc(terms, func(t ipc.Term) bool { return t.Tracker == check.Tracker })
@@ -30,9 +30,8 @@ func termsByRuns(i *ipc.InstanceStatus) []ipc.Term {
 // pendingScripts returns the scripts that have not run yet, or that count as failed although no run has failed.
 func pendingScripts(snap *ipc.Snapshot) (pending []string) {
 	for i := range xslices.Refs(snap.Instances) {
-		byState := i.CompleteTerms()
 		for _, t := range termsByRuns(i) {
-			countsAsFailed := slices.ContainsFunc(byState, func(x ipc.Term) bool { return x.Tracker == t.Tracker && x.Fails() })
+			countsAsFailed := slices.ContainsFunc(i.Terms, func(x ipc.Term) bool { return x.Tracker == t.Tracker && x.Fails() })
 			check := i.Check(t.Tracker)
 			hasNotRun := check != nil && check.Runs == ipc.TrackerUnknown
 			if hasNotRun || (countsAsFailed && !t.Fails()) {

@@ -86,11 +86,7 @@ func (c *Pusher) reattachNode(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	err = c.peers.call(ctx, n, "/v1/config/reattach", struct{}{}, &struct{}{})
-	if errors.Is(err, errOldRelease) {
-		return fmt.Errorf("%s runs an older release; run `keepmesh config release` on %[1]s", name)
-	}
-	return err
+	return c.peers.call(ctx, n, "/v1/config/reattach", struct{}{}, &struct{}{})
 }
 
 func notDetached(name string) error {

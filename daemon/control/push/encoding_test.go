@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
 const gbkComment = "# \xd6\xf7\xbd\xda\xb5\xe3\n"
@@ -29,7 +30,7 @@ func TestPushKeepsBytesThatAreNotUTF8(t *testing.T) {
 func TestOtherEncodingIsRefusedBesideAnOlderMember(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.mu.Lock()
-		w.nodes[2].old = true
+		w.nodes[2].capability = capability.Oldest
 		w.mu.Unlock()
 		_, err := w.nodes[0].pushes(gbkComment+withMore(), versions.Options{Force: true, Skip: []string{"lb3"}})
 		if err == nil || !strings.Contains(err.Error(), "is not UTF-8, and the release on lb3") {

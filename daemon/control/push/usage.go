@@ -37,9 +37,9 @@ type usageReply struct {
 	Used  []usedAddress `json:"used,omitempty"`
 	// Shared means that a proxy or a host that may share an address has replied.
 	Shared bool `json:"shared,omitempty"`
-	// Silent are the addresses whose probe got no reply. Nodes before capability 10 list none.
+	// Silent are the addresses whose probe got no reply.
 	Silent []netip.Addr `json:"silent,omitempty"`
-	// Replied are the addresses whose probe got a reply. Nodes before capability 14 list none.
+	// Replied are the addresses whose probe got a reply.
 	Replied []netip.Addr `json:"replied,omitempty"`
 	// NoARP are the addresses whose interface has neither ARP nor neighbour discovery, such as lo. From
 	// capability 16 on, that includes a LAN that is known to drop all probes.

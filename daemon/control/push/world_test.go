@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -66,19 +67,19 @@ type node struct {
 	people *http.ServeMux
 
 	// The rest is under the world's lock.
-	off         bool             // it has no power
-	cut         bool             // the mesh does not reach it; the LAN does
-	deaf        bool             // requests of other nodes do not reach it; the log does
-	latency     time.Duration    // how long a request takes to reach it
-	died        time.Time        // when its machine died; gossip notices seconds later
-	full        bool             // its disk is full
-	stands      inforce.Standing // the standing last sent to its vrrp process
-	unconfirmed bool             // the value last sent to its vrrp process
-	isBlank     bool             // it has no Raft state yet
-	old         bool             // its release does not support pushes
-	at          int              // how much of the log it has read
-	behind      bool             // it has stopped reading the log
-	elects      bool             // the leader dies on the next linearizable read
+	off         bool               // it has no power
+	cut         bool               // the mesh does not reach it; the LAN does
+	deaf        bool               // requests of other nodes do not reach it; the log does
+	latency     time.Duration      // how long a request takes to reach it
+	died        time.Time          // when its machine died; gossip notices seconds later
+	full        bool               // its disk is full
+	stands      inforce.Standing   // the standing last sent to its vrrp process
+	unconfirmed bool               // the value last sent to its vrrp process
+	isBlank     bool               // it has no Raft state yet
+	capability  capability.Version // of its release; 0 stands for this one
+	at          int                // how much of the log it has read
+	behind      bool               // it has stopped reading the log
+	elects      bool               // the leader dies on the next linearizable read
 	// lost is 1 to drop the leader's reply to the next change, or 2 to lose the leader too.
 	lost         int
 	changed      []chan struct{}
@@ -328,7 +329,7 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	to := n.w.nodes[netip.MustParseAddrPort(r.URL.Host).Addr().As4()[3]-1]
 	n.w.mu.Lock()
 	off := to.off || n.off || to.cut || n.cut || to.deaf
-	old, died := to.old, !to.died.IsZero()
+	died := !to.died.IsZero()
 	latency := to.latency
 	n.w.mu.Unlock()
 	time.Sleep(latency)
@@ -338,8 +339,6 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 	case off:
 		return nil, syscall.ECONNREFUSED
-	case old:
-		http.NotFound(w, r)
 	default:
 		n.w.mu.Lock()
 		orders := to.orders
@@ -388,18 +387,14 @@ func (n *node) view() mesh.View {
 	defer n.w.mu.Unlock()
 	out := mesh.View{Self: "id-" + n.name}
 	for _, x := range n.w.nodes {
-		m := mesh.Node{UUID: "id-" + x.name, Name: x.name, Addr: x.addr, Role: mesh.Voter, Status: mesh.Alive, Consensus: mesh.Consensus{Protocol: 1, Bootstrapped: !x.isBlank}}
+		m := mesh.Node{UUID: "id-" + x.name, Name: x.name, Addr: x.addr, Role: mesh.Voter, Status: mesh.Alive, Consensus: mesh.Consensus{Bootstrapped: !x.isBlank}}
 		if x.off || x != n && (x.cut || n.cut) || !x.died.IsZero() && time.Since(x.died) > 6*time.Second {
 			m.Status = mesh.Dead
 		}
 		if x.isUnlisted {
 			m.Consensus.ClusterID = consensus.Blank
 		}
-		if x.old {
-			m.Consensus.Protocol = 0
-		} else {
-			m.Capability = capability.Current
-		}
+		m.Capability = cmp.Or(x.capability, capability.Current)
 		m.Digest.Instances = []mesh.Instance{{Name: "VI_1", Family: 4, VRID: 51, Interface: "eth0", State: x.state(), Effective: 100, Source: x.addr.Addr(), VIPs: []string{vip}}}
 		out.Nodes = append(out.Nodes, m)
 	}

@@ -51,7 +51,7 @@ func (t *Table) isRemovable(r *record) bool {
 
 // take stores a received entry in place of known, which may be nil, and appends it to feed.
 func (t *Table) take(feed []Entry, now time.Duration, e Entry, known *record, from Sender) []Entry {
-	if t.services.isForeign(e) { // directors before capability 7 send those
+	if t.services.isForeign(e) {
 		return feed
 	}
 	e = t.services.bindable(e)

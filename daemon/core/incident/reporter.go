@@ -7,8 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
-// Member is what a node gossips about its part in the delivery. Nodes before capability 8
-// gossip nothing, and take no part.
+// Member is what a node gossips about its part in the delivery.
 type Member struct {
 	Name     string   `json:"-"`
 	Channels Channels `json:"c,omitempty"`

@@ -39,7 +39,7 @@ func TestStatusDoubtsAMoveThatMayStillArrive(t *testing.T) {
 	}
 }
 
-// A release before capability 11 does not report its moves with an unknown result.
+// A move with an unknown result may not have been reported.
 func TestAHoldersOwnUnknownMoveOutdatesTheConfirmation(t *testing.T) {
 	w := handedBack([3]bool{0: true}, false)
 	w.until(w.now + 2*time.Second)

@@ -26,7 +26,7 @@ import (
 // gateCandidates is how many daemons with the same run directory can share a network namespace.
 const gateCandidates = 32
 
-// gateID returns the preferred ID for a run directory. Releases up to 99a53bb9 use no other.
+// gateID returns the preferred ID for a run directory.
 func gateID(runDir string) uint16 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(runDir)) // cannot fail

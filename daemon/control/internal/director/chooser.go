@@ -18,7 +18,6 @@ import (
 )
 
 // hostFaultKey is the gossip key of a director whose host cannot balance, whatever its checks find.
-// Releases before capability 10 do not publish it.
 const hostFaultKey = "director/fault"
 
 // moveTimeout covers a cloud provider that moves an address.

@@ -31,8 +31,7 @@ import (
 const (
 	preflightTime  = 2 * time.Second  // for which all nodes send and listen together
 	peerLinkSilent = 10 * time.Second // after which a path of the peer link counts as silent
-	// preflightProbeTime bounds the ARP probes of the members. A release before capability 4 waits
-	// six seconds for the whole report.
+	// preflightProbeTime bounds the ARP probes of the members.
 	preflightProbeTime = 5 * time.Second
 	raftSilent         = 3 * cluster.RaftHeartbeat // after which Raft's leader counts as silent
 )

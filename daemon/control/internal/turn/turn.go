@@ -121,7 +121,7 @@ func (s *Service) read(ctx context.Context, except string) reading {
 	defer cancel()
 	members, transport := s.set.Members()
 	out := reading{members: len(members)}
-	// Other errors come from silent nodes, and from releases before capability 15.
+	// Other errors come from silent nodes.
 	for flags, err := range host.AsCompleted(members, func(n mesh.Node) ([]flag, error) {
 		return host.Get[[]flag](ctx, transport, n.Addr.String(), flagsPath)
 	}) {
