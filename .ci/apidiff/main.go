@@ -5,6 +5,8 @@
 // The public packages are those that NEW/doc.go links to. A type of another package of the module
 // is public too if a public package exposes it, for example as a field or a result. So is each name
 // that the example of a public package uses.
+//
+// The removal of a name is accepted if NEW/.ci/apidiff/removed lists it and NEW/CHANGELOG.md names it.
 package main
 
 import (
@@ -83,7 +85,7 @@ func incompatible(oldDir, newDir string) ([]string, error) {
 		}
 	}
 	slices.Sort(changes)
-	return changes, nil
+	return withoutAccepted(changes, newDir)
 }
 
 var (

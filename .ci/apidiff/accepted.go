@@ -1,0 +1,51 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// removedFile lists the accepted removals, one "PACKAGE: NAME" on each line. Lines with # are comments.
+const removedFile = ".ci/apidiff/removed"
+
+// withoutAccepted drops the removals that removedFile in dir lists. It adds a line for each entry that the
+// changelog does not name, or that was not removed.
+func withoutAccepted(changes []string, dir string) ([]string, error) {
+	list, err := os.ReadFile(filepath.Join(dir, removedFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return changes, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	changelog, err := os.ReadFile(filepath.Join(dir, "CHANGELOG.md"))
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(list)) {
+		entry := strings.TrimSpace(line)
+		if entry == "" || strings.HasPrefix(entry, "#") {
+			continue
+		}
+		at := slices.Index(changes, entry+": removed")
+		switch name := changelogName(entry); {
+		case at < 0:
+			changes = append(changes, entry+": not removed; delete its line in "+removedFile)
+		case !strings.Contains(string(changelog), name):
+			changes[at] += "; name " + name + " in CHANGELOG.md"
+		default:
+			changes = slices.Delete(changes, at, at+1)
+		}
+	}
+	return changes, nil
+}
+
+// changelogName returns how the changelog writes an entry: `b.T.M` for "a/b: (*T).M".
+func changelogName(entry string) string {
+	pkg, name, _ := strings.Cut(entry, ": ")
+	return "`" + path.Base(pkg) + "." + strings.NewReplacer("(*", "", ")", "").Replace(name) + "`"
+}
