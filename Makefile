@@ -11,13 +11,13 @@ COMMIT  := $(if $(SOURCE),$(shell date -u -d @$(word 1,$(SOURCE)) +%Y%m%d%H%M%S 
 VERSION ?= $(or $(filter v%,$(word 3,$(SOURCE))),$(RELEASE)-$(COMMIT))
 PARTS   ?= slow race labs kernel
 RELEASE_PARTS ?= searches acceptance race-packages guests systems
-SOAK_PARTS ?= older-releases soak-simulations soak-labs soak-clouds soak-guests fuzz race-all properties
+SOAK_PARTS ?= soak-simulations soak-labs soak-clouds soak-guests fuzz race-all properties
 CACHE   := $(CURDIR)/.cache
 ARCH    ?= amd64 arm64 arm
 FORMATS ?= deb rpm oci
 
 # The binary, its tests and the linter are compiled alike, and so each package once.
-# -trimpath lets earlier releases share the build cache. The binary is stripped, so the compiler
+# -trimpath lets the previous release share the build cache. The binary is stripped, so the compiler
 # need not write debug information.
 export CGO_ENABLED := 0
 COMPILER_FLAGS := -trimpath -gcflags=all=-dwarf=false
@@ -43,12 +43,11 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 VMEXEC   := -exec "'$(CURDIR)/bin/vmexec'"
 IN_GUEST := KEEPMESH_BIN="$(CURDIR)/$(BIN)" $(GO) test -count=1 -timeout 40m -v $(VMEXEC) ./daemon/e2e/guest
 
-# The packages of earlier releases that the recipes upgrade from.
-OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf 81c69e18 f5cff47f d7f26eac 3b1d0f29 f5efd894
-EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE="$(CURDIR)/bin/debs/former.deb" KEEPMESH_OLDER_PACKAGES="$(CURDIR)/bin/debs"
+# The package that the recipes upgrade from.
+PREVIOUS_DEB := KEEPMESH_PREVIOUS_PACKAGE="$(CURDIR)/bin/debs/former.deb"
 
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages generate recipes platforms test test-full test-release older-releases unprivileged check format apidiff lint vuln fmt demo playground bench bench-vm fuzz arm soak cover clean
+.PHONY: help build build32 package packages generate recipes platforms test test-full test-release unprivileged check format apidiff lint vuln fmt demo playground bench bench-vm fuzz arm soak cover clean
 
 help: ## print this list
 	@[ "$$(uname -s)" = Linux ] || .ci/need go
@@ -80,16 +79,16 @@ generate: ## rewrite every generated file
 recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts in namespaces; needs root
 	@.ci/need recipes
 	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
-	.ci/debs bin/debs $(OLDER_DEBS)
-	$(EARLIER_DEBS) KEEPMESH_PACKAGE="$$(ls "$(CURDIR)"/dist/*.deb)" $(GO) test -count=1 -timeout 90m -v ./deploy/recipes $(RECIPEFLAGS)
+	.ci/debs bin/debs
+	$(PREVIOUS_DEB) KEEPMESH_PACKAGE="$$(ls "$(CURDIR)"/dist/*.deb)" $(GO) test -count=1 -timeout 90m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
 platforms: ## Debian 11 and 13, their keepalived as a peer, SELinux, three kernels, Docker, and lintian; PLATFORMS=ROW selects; needs root
 	@.ci/need platforms
 	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
-	.ci/debs bin/debs $(OLDER_DEBS)
-	$(EARLIER_DEBS) .ci/platforms $(PLATFORMS)
+	.ci/debs bin/debs
+	$(PREVIOUS_DEB) .ci/platforms $(PLATFORMS)
 
 test: build ## the first tier: all packages, and some labs with the real binary; under ten minutes
 	@.ci/need test
@@ -102,10 +101,6 @@ test-full: build ## the second tier: the other tests of CI; PARTS=slow|race|labs
 test-release: build build32 ## the third tier: for a release, and after a change to IPVS, the kernel's state or the packages; RELEASE_PARTS selects
 	@.ci/need $(RELEASE_PARTS)
 	.ci/test $(RELEASE_PARTS)
-
-older-releases: build ## the labs with releases before the previous one; a part of soak
-	@.ci/need labs
-	.ci/test older-releases
 
 unprivileged: ## plain `go test ./...` as nobody, in a copy without git; needs root
 	.ci/unprivileged
@@ -175,7 +170,7 @@ arm: ## a failover with the gate on emulated arm64 and armhf machines; a part of
 		KEEPMESH_VM_ACCEL=icount=1 HA_REQUIRE=all $(GO) test -count=1 -vet=off -v $(VMEXEC) -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
 	done
 
-soak: build ## long searches, each for SOAK (default 1h), older releases, fuzzing and the race detector; SOAK_PARTS selects
+soak: build ## long searches, each for SOAK (default 1h), fuzzing and the race detector; SOAK_PARTS selects
 	@.ci/need labs guests
 	.ci/test $(SOAK_PARTS)
 

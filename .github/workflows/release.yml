@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-release, platforms, older-releases]
+        target: [test-release, platforms]
     container:
       image: golang:1.27-bookworm
       options: --privileged --init
@@ -27,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the tests build earlier releases
+          fetch-depth: 0 # the tests build the previous release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Allow user namespaces, which Ubuntu's runners restrict
         run: |

@@ -19,7 +19,7 @@ jobs:
         command:
           - make test-release
           - make recipes
-          - make soak SOAK=2m SOAK_PARTS="older-releases soak-simulations properties"
+          - make soak SOAK=2m SOAK_PARTS="soak-simulations properties"
           - make soak SOAK=2m SOAK_PARTS=soak-labs
           - make vuln
     container:
@@ -31,7 +31,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the tests build earlier releases
+          fetch-depth: 0 # the tests build the previous release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Allow user namespaces, which Ubuntu's runners restrict
         run: |

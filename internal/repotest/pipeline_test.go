@@ -113,7 +113,7 @@ func TestPipelineReportsEveryOutcome(t *testing.T) {
 func TestSoakReportsAllFailuresAndUnknownNames(t *testing.T) {
 	t.Chdir(root)
 	text, passed := runParts(t, "soak-labs",
-		verbose("daemon/e2e", outcome("FAIL", "TestMixedSpeedsAndAnOlderRelease", "two holders")),
+		verbose("daemon/e2e", outcome("FAIL", "TestMixedSpeedsAndThePreviousRelease", "two holders")),
 		verbose("daemon/e2e", outcome("PASS", "TestClusterUnderRandomFaults", "")))
 	want := regexp.MustCompile(`Failed:\n  daemon/e2e TestMixedSpeeds.*\n.*two holders\n  TestScriptsOfTwoNodesAreNeverBothMaster has run no test`)
 	if passed || !want.MatchString(text) {
