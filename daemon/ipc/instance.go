@@ -72,8 +72,7 @@ type InstanceStatus struct {
 	AdvertMS       int64     `json:"AdvertMS"` // own advert_int
 	LearntMS       int64     `json:"LearntMS"` // the master's advert interval, which the timers use
 	DownMS         int64     `json:"DownMS"`   // Active_Down_Interval
-	// Patience is the preempt mode, not a timeout: the setting that stops or delays preemption,
-	// such as "nopreempt" or "preempt_delay 300". It is empty if the instance preempts at once.
+	// Patience is a [PreemptMode], not a timeout.
 	Patience string `json:"Patience,omitempty"`
 	Unasked  bool   `json:"Unasked,omitempty"` // its addresses must not be probed (lan_probe off)
 	// a cloud provider routes the addresses, so ARP proves nothing

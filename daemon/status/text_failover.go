@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
@@ -91,7 +92,7 @@ func (i *Instance) outlook(s *Status) string {
 		switch {
 		case p.StartupDelayMS > 0:
 			lines = append(lines, fmt.Sprintf("%s is %s, and cannot take over until then (vrrp_startup_delay or vrrp_delay_after_boot).", p.Node, InStartupDelay(p.StartupDelayMS)))
-		case outranksHolder && strings.HasPrefix(p.Patience, "preempt_delay "):
+		case outranksHolder && ipc.PreemptMode(p.Patience).IsDelay():
 			lines = append(lines, fmt.Sprintf("%s has a higher priority than %s, but takes over only after its %s.", p.Node, i.Owner, p.Patience))
 		}
 	}

@@ -72,7 +72,7 @@ func (r *router) uselessWeights(v *view) string {
 	best, preempts := 0, false
 	for _, other := range r.views {
 		// Gossip does not carry the preempt mode of an unreachable node, which is usually the same.
-		if mode := phrase.Either(other.node.Live, other, v).inst.Patience; other != v && mode != "nopreempt" {
+		if mode := phrase.Either(other.node.Live, other, v).inst.PreemptMode(); other != v && mode != ipc.NoPreempt {
 			_, theirs := other.priorityRange()
 			best = max(best, theirs, other.inst.Effective)
 			preempts = true
@@ -115,7 +115,7 @@ func (c *alarmList) backupsOutOfReach(i *status.Instance, r *router) {
 	lowest := failing
 	for _, v := range r.views {
 		_, theirs := v.priorityRange()
-		if v != holder && v.current() && v.inst.Patience != "nopreempt" && theirs <= failing {
+		if v != holder && v.current() && v.inst.PreemptMode() != ipc.NoPreempt && theirs <= failing {
 			names = append(names, v.node.Name)
 			lowest = min(lowest, theirs)
 		}

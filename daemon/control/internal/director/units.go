@@ -71,7 +71,7 @@ func (d *directors) describe(u unit) reach.Unit {
 	for _, i := range u {
 		out.Holds = out.Holds && i.IsMaster()
 		out.Priority = max(out.Priority, ownPriority(i))
-		out.Preempts = out.Preempts || i.Patience != "nopreempt"
+		out.Preempts = out.Preempts || i.PreemptMode() != ipc.NoPreempt
 		out.IsImpaired = out.IsImpaired || i.HasFailingWeight()
 		out.IsLowered = out.IsLowered || slices.ContainsFunc(i.Terms, func(t ipc.Term) bool { return t.IsOverride() && t.Amount < 0 })
 	}
