@@ -69,8 +69,8 @@ func (p *process) defects() (list []string) {
 	for name, reason := range p.statics.errors {
 		list = append(list, fmt.Sprintf("the static %s is missing: %s", name, reason))
 	}
-	if p.firewall.failed {
-		list = append(list, "the nftables rules for no_accept and virtual interfaces are missing: "+p.firewall.lastError)
+	if p.firewall.failure != "" {
+		list = append(list, "the nftables rules for no_accept and virtual interfaces are missing: "+p.firewall.failure)
 	}
 	for _, err := range p.speaker.SocketErrors() {
 		list = append(list, err.Error())

@@ -25,8 +25,8 @@ type firewall struct {
 	tables    *netif.Firewall // nil until a table is needed, or a stale one could exist
 	names     netif.Tables
 	needed    bool         // the configuration needs a table
-	lastError string       // the last error that was reported
-	failed    bool         // an error has occurred since the tables were last set or repaired
+	lastError string       // the last error that was reported; empty once a call has succeeded
+	failure   string       // the latest error since the tables were last set or repaired
 	checkAt   vrrp.Instant // when the tables are checked next; 0 for never
 }
 
@@ -56,7 +56,7 @@ func (f *firewall) open(names netif.Tables) (err error) {
 // update makes the tables match the configuration and the virtual interfaces. Most configurations
 // need none, and the socket is opened only when one does.
 func (f *firewall) update(cfg *settings.VRRP, made *virtuals, instances []*instance) {
-	f.failed = false
+	f.failure = ""
 	var guard4, guard6 bool
 	for _, set := range cfg.Instances {
 		if !set.NoAccept {
@@ -107,8 +107,8 @@ func (p *process) checkTables(now vrrp.Instant) {
 	}
 	damaged, err := f.damaged(p.cfg.Firewall, own)
 	switch {
-	case err == nil:
-	case f.needed:
+	case err == nil && damaged: // the repair shows whether an error has ended
+	case err == nil, f.needed:
 		f.check(err)
 	default:
 		f.checkAt = 0 // the kernel has no nftables, and would run modprobe for each query
@@ -124,7 +124,7 @@ func (p *process) checkTables(now vrrp.Instant) {
 	}
 	f.log.Warn(text)
 	f.event(reasoncode.FirewallRestored, "", text)
-	f.failed = false
+	f.failure = ""
 	f.do(func(t *netif.Firewall) error { return t.Repair(own) })
 }
 
@@ -139,14 +139,18 @@ func (f *firewall) damaged(names netif.Tables, own map[netip.Addr]bool) (damaged
 	return damaged, err
 }
 
-// check reports an error, once for each cause. The instance stays master, because an unfiltered
-// address does less harm than one without a holder.
+// check reports an error, unless the previous call ended with the same one. The instance stays
+// master, because an unfiltered address does less harm than one without a holder.
 func (f *firewall) check(err error) {
-	f.failed = f.failed || err != nil
-	if err == nil || f.lastError == err.Error() {
+	if err == nil {
+		f.lastError = ""
 		return
 	}
-	f.lastError = err.Error()
+	f.failure = err.Error()
+	if f.lastError == f.failure {
+		return
+	}
+	f.lastError = f.failure
 	f.log.Error("cannot set up nftables rules for no_accept and virtual interfaces", "err", err)
 	f.event(reasoncode.FirewallFailed, "", "cannot set up nftables rules for no_accept and virtual interfaces: "+err.Error())
 }
