@@ -9,8 +9,6 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // This file replaces syscall.ForkExec, which uses vfork without releasing the goroutine's
@@ -90,7 +88,11 @@ func newChild(cmd Command, extra, env []string, umask int, setgroups, deathSigna
 	if os.Geteuid() == 0 {
 		if setgroups {
 			// Without CAP_SETGID, as in a container, root's scripts keep the daemon's groups.
-			c.add(phrase.Either[uintptr](cmd.UID == 0, anyResult, 0), sysSetgroups, uintptr(len(cmd.Groups)), address(c, unsafe.SliceData(cmd.Groups)))
+			var want uintptr
+			if cmd.UID == 0 {
+				want = anyResult
+			}
+			c.add(want, sysSetgroups, uintptr(len(cmd.Groups)), address(c, unsafe.SliceData(cmd.Groups)))
 		}
 		c.add(0, sysSetgid, uintptr(cmd.GID))
 		c.add(0, sysSetuid, uintptr(cmd.UID))

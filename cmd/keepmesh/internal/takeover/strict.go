@@ -130,7 +130,10 @@ func virtualPorts(c *config.Config, addr netip.Addr) (ports []uint16) {
 func listeningPorts(table string) (ports []uint16) {
 	const addressField, stateField = 1, 3
 	isTCP := strings.HasPrefix(filepath.Base(table), "tcp")
-	listenState := phrase.Either(isTCP, "0A", "07") // TCP_LISTEN, or TCP_CLOSE for a UDP socket without a peer
+	listenState := "07" // TCP_CLOSE, for a UDP socket without a peer
+	if isTCP {
+		listenState = "0A" // TCP_LISTEN
+	}
 	f, err := os.Open(table)
 	if err != nil {
 		return nil // the host has no IPv6
