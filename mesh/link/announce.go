@@ -14,6 +14,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"uuid"
 )
 
 // An announcement is
@@ -31,12 +32,9 @@ const (
 // Announce returns the node's UUID, name and public key, signed with a key that every member can
 // derive from the cluster key.
 func (id *Identity) Announce() []byte {
-	uuid, err := parseUUID(id.uuid)
-	if err != nil {
-		panic(err) // OpenIdentity accepts only canonical UUIDs
-	}
+	raw := uuid.MustParse(id.uuid) // OpenIdentity accepts only canonical UUIDs
 	body := []byte{announceVersion}
-	body = append(body, uuid[:]...)
+	body = append(body, raw[:]...)
 	point := id.PublicKey().Bytes() // 4 | X | Y
 	body = append(body, 2|point[len(point)-1]&1)
 	body = append(body, point[1:pointSize]...)

@@ -10,7 +10,6 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/safepath"
@@ -340,36 +340,16 @@ func writeBoot(path string, boot uint64) error {
 }
 
 // NewUUID returns a random UUID (RFC 9562, version 4) in lower case.
-func NewUUID() string {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6] = b[6]&0x0f | 0x40
-	b[8] = b[8]&0x3f | 0x80
-	return FormatUUID(b)
-}
+func NewUUID() string { return uuid.NewV4().String() }
 
-// CanonicalUUID parses a UUID and returns it in the format of [NewUUID].
+// CanonicalUUID parses a UUID with hyphens and returns it in the format of [NewUUID].
 func CanonicalUUID(s string) (string, error) {
-	b, err := parseUUID(s)
-	if err != nil {
-		return "", err
+	id, err := uuid.Parse(s)
+	if err != nil || !strings.EqualFold(s, id.String()) { // Parse also accepts braces, URNs and plain hex
+		return "", fmt.Errorf("%q is not a UUID", s)
 	}
-	return FormatUUID(b), nil
+	return id.String(), nil
 }
 
 // FormatUUID writes a UUID as [NewUUID] does.
-func FormatUUID(b [16]byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-}
-
-func parseUUID(s string) (b [16]byte, err error) {
-	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
-		return b, fmt.Errorf("%q is not a UUID", s)
-	}
-	raw, err := hex.DecodeString(strings.ReplaceAll(s, "-", ""))
-	if err != nil || len(raw) != 16 {
-		return b, fmt.Errorf("%q is not a UUID", s)
-	}
-	copy(b[:], raw)
-	return b, nil
-}
+func FormatUUID(b [16]byte) string { return uuid.UUID(b).String() }

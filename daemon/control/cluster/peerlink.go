@@ -3,13 +3,12 @@ package cluster
 import (
 	"bytes"
 	"crypto/ecdh"
-	"encoding/hex"
 	"fmt"
 	"net/netip"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
+	"uuid"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -162,10 +161,7 @@ func secondPaths(view mesh.View) map[netip.AddrPort][]netip.AddrPort {
 }
 
 // nodeID converts a UUID to the binary form of the peer link.
-func nodeID(uuid string) (id [16]byte, ok bool) {
-	b, err := hex.DecodeString(strings.ReplaceAll(uuid, "-", ""))
-	if err != nil || len(b) != len(id) {
-		return id, false
-	}
-	return [16]byte(b), true
+func nodeID(text string) (id [16]byte, ok bool) {
+	id, err := uuid.Parse(text)
+	return id, err == nil
 }
