@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/miekg/dns"
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
@@ -88,14 +89,7 @@ func (t *UDP) maxReply() int {
 const (
 	dnsHeader   = 12
 	dnsResponse = 0x8000 // QR
-	dnsRecurse  = 0x0100 // RD
-	dnsInternet = 1      // class IN
 )
-
-var rcodes = []string{
-	"NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED",
-	"YXDOMAIN", "YXRRSET", "NXRRSET", "NOTAUTH", "NOTZONE",
-}
 
 // query sends one query. As in keepalived, the first reply with the query's ID and no error code is a
 // success, whatever it contains.
@@ -132,11 +126,11 @@ func (t *DNS) query(ctx context.Context) outcome {
 			continue
 		}
 		code := int(flags & 0xf)
-		switch {
-		case code == 0:
+		if code == dns.RcodeSuccess {
 			return passed("answered")
-		case code < len(rcodes):
-			return failed("the reply is " + rcodes[code])
+		}
+		if name, known := dns.RcodeToString[code]; known {
+			return failed("the reply is " + name)
 		}
 		return failed(fmt.Sprintf("the reply has error code %d", code))
 	}
@@ -144,25 +138,15 @@ func (t *DNS) query(ctx context.Context) outcome {
 
 // dnsQuestion is a query with recursion desired (RFC 1035, section 4.1).
 func dnsQuestion(id uint16, name string, kind uint16) ([]byte, error) {
-	b := make([]byte, dnsHeader, dnsHeader+len(name)+6)
-	binary.BigEndian.PutUint16(b[0:], id)
-	binary.BigEndian.PutUint16(b[2:], dnsRecurse)
-	binary.BigEndian.PutUint16(b[4:], 1)
-	if name = strings.TrimSuffix(name, "."); name != "" {
-		for label := range strings.SplitSeq(name, ".") {
-			if label == "" || len(label) > 63 {
-				return nil, fmt.Errorf("DNS name %q: a label must have 1 to 63 bytes", name)
-			}
-			b = append(b, byte(len(label)))
-			b = append(b, label...)
-		}
+	const maxQuery = dnsHeader + 255 + 4 // the name, then its type and class
+	// The library reads a backslash as an escape, and keepalived does not.
+	literal := dns.Fqdn(strings.ReplaceAll(name, `\`, `\\`))
+	query := dns.Msg{Id: id, RecursionDesired: true, Question: []dns.Question{{Name: literal, Qtype: kind, Qclass: dns.ClassINET}}}
+	b, err := query.Pack()
+	if err != nil || len(b) > maxQuery {
+		return nil, fmt.Errorf("DNS name %q is invalid; a label must have 1 to 63 bytes, and the name at most 255", name)
 	}
-	if len(b)-dnsHeader > 254 {
-		return nil, fmt.Errorf("DNS name %q is longer than 255 bytes", name)
-	}
-	b = append(b, 0)
-	b = binary.BigEndian.AppendUint16(b, kind)
-	return binary.BigEndian.AppendUint16(b, dnsInternet), nil
+	return b, nil
 }
 
 // pingSize is the length of an echo's data, as keepalived sends it.

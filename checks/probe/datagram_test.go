@@ -172,12 +172,27 @@ func TestDNSEndpoint(t *testing.T) {
 }
 
 func TestInvalidDNSNameIsRejected(t *testing.T) {
-	for _, name := range []string{"a..b", strings.Repeat("x", 64) + ".org", strings.Repeat("abcdefg.", 40)} {
+	for _, name := range []string{"a..b", "..", ".a", strings.Repeat("x", 64) + ".org", strings.Repeat("abcdefg.", 40)} {
 		if q, err := dnsQuestion(1, name, 1); err == nil {
 			t.Errorf("%q became %q", name, q)
 		}
 		if got := newHarness(t).ask(&DNS{Conn: nameServer(t, "127.0.0.1:0"), Type: 1, Name: name}); !strings.HasPrefix(got, "down: DNS name") {
 			t.Errorf("query for %q: %s", name, got)
+		}
+	}
+}
+
+func TestDNSNameIsSentLiterally(t *testing.T) {
+	const header, footer = "\x00\x07\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00", "\x00\x00\x02\x00\x01"
+	for name, labels := range map[string]string{
+		"":       "",
+		".":      "",
+		"Ab.c.":  "\x02Ab\x01c",
+		`a\.b\`:  "\x02a\\\x02b\\",
+		`\065 é`: "\x07\\065 é",
+	} {
+		if got, err := dnsQuestion(7, name, dns.TypeNS); err != nil || string(got) != header+labels+footer {
+			t.Errorf("%q became %q, %v", name, got, err)
 		}
 	}
 }
