@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
 // Text converts a file to UTF-8 if a Windows program saved it as UTF-16. That is recognized by a
@@ -132,19 +134,14 @@ func (r *reader) reportLookalikes(text string, pos Pos) {
 	}
 }
 
-// printable replaces characters that could disturb a terminal by their numbers.
+// printable replaces lookalikes by their numbers, and escapes control characters.
 func printable(s string) string {
 	for n := range lookalikes {
 		if l := &lookalikes[n]; !plainASCII(s) && strings.Contains(s, l.text) {
 			s = strings.ReplaceAll(s, l.text, "<"+l.code()+">")
 		}
 	}
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || r == '\ufffd' {
-			return '?'
-		}
-		return r
-	}, s)
+	return termtext.Line(s)
 }
 
 // nameOf returns the name of an instance, a group or a check. One that is not UTF-8 is read as Latin-1,

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 	"github.com/keepmesh/keepmesh/internal/urlscheme"
 )
 
@@ -244,8 +245,7 @@ func readFailure(err error, timeout time.Duration) outcome {
 // printable shortens and escapes text that a server can influence.
 func printable(text string) string {
 	const maxLength = 200
-	quoted := strconv.QuoteToASCII(text[:min(len(text), maxLength)])
-	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
+	return termtext.Line(text[:min(len(text), maxLength)])
 }
 
 // Certificates returns the client's chain in DER, and the verified chains of the server, as the last

@@ -6,7 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
+
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
 // handler formats records as `message key=value ...`; the outputs put time,
@@ -23,7 +24,7 @@ func (h *handler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.
 func (h *handler) Handle(_ context.Context, r slog.Record) error {
 	e := h.sink.pool.Get().(*entry)
 	e.time, e.level = r.Time, max(r.Level, slog.LevelDebug) // lower levels have no name
-	e.body = appendOneLine(e.body[:0], r.Message)
+	e.body = append(e.body[:0], termtext.Line(r.Message)...)
 	e.body = append(e.body, h.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		e.body = appendAttr(e.body, h.prefix, a)
@@ -74,26 +75,8 @@ func appendAttr(b []byte, prefix string, a slog.Attr) []byte {
 
 // appendValue quotes what would not read as one word.
 func appendValue(b []byte, s string) []byte {
-	if s == "" || strings.ContainsAny(s, " \"=") || !printable(s) {
+	if s == "" || strings.ContainsAny(s, " \"=") || termtext.Line(s) != s {
 		return strconv.AppendQuote(b, s)
 	}
 	return append(b, s...)
-}
-
-// appendOneLine replaces what would break or disguise a line of a log.
-func appendOneLine(b []byte, s string) []byte {
-	if printable(s) {
-		return append(b, s...)
-	}
-	for _, r := range s {
-		if !strconv.IsPrint(r) {
-			r = ' '
-		}
-		b = utf8.AppendRune(b, r)
-	}
-	return b
-}
-
-func printable(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return r == utf8.RuneError || !strconv.IsPrint(r) })
 }

@@ -98,7 +98,7 @@ func TestConsoleLinesAreReadable(t *testing.T) {
 	closeAndWait(s)
 	want := `T INFO entering state instance=VI_1 to=MASTER priority=100
 T WARN odd values a=1 g.b=true g.text="two words" g.empty="" g.quote="\"" g.err="no route" g.d=1.5s g.in.f=1.5 g.none=<nil> g.nl="a\nb"
-T ERROR line one line two [31m
+T ERROR line one\nline two\x1b[31m
 `
 	if d := cmp.Diff(want, withoutTimes(out.String())); d != "" {
 		t.Errorf("console (-want +got):\n%s", d)

@@ -7,12 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
 const (
@@ -84,17 +85,13 @@ func (c Command) maskedArgs() []string {
 	return args
 }
 
-// String returns the line with Go's escapes for invalid UTF-8 and unprintable characters.
+// String returns the line with escapes for invalid UTF-8 and control characters.
 func (l *lastLine) String() string {
 	var out strings.Builder
 	rest := bytes.TrimSpace(l.text)
 	for len(rest) > 0 && out.Len() < maxLine {
-		r, size := utf8.DecodeRune(rest)
-		if r != utf8.RuneError && strconv.IsPrint(r) {
-			out.WriteRune(r)
-		} else {
-			out.WriteString(strings.Trim(strconv.Quote(string(rest[:size])), `"`))
-		}
+		_, size := utf8.DecodeRune(rest)
+		out.WriteString(termtext.Line(string(rest[:size])))
 		rest = rest[size:]
 	}
 	if len(rest) > 0 || len(l.text) > maxLine {

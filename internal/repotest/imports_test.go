@@ -112,7 +112,7 @@ var rules = map[string]rule{
 }
 
 // shared are the packages that any part of the product may import, including the pure cores.
-var shared = []string{"reasoncode", "internal/backoff", "internal/logalarm", "internal/phrase", "internal/urlscheme"}
+var shared = []string{"reasoncode", "daemon/termtext", "internal/backoff", "internal/logalarm", "internal/phrase", "internal/urlscheme"}
 
 // ioHelpers use files, sockets, the clock or channels. Any part of the product may import them,
 // unless its rule limits it to the standard library.
