@@ -1,7 +1,7 @@
 package dump
 
 import (
-	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"math"
@@ -66,11 +66,8 @@ func (f *fields) list(name string, values []string) {
 // quote escapes as keepalived does, including slashes. It also escapes backslashes and control
 // characters, with which keepalived writes invalid JSON.
 func quote(s string) string {
-	var b strings.Builder
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // encoding a string into memory cannot fail
-	return strings.ReplaceAll(strings.TrimSuffix(b.String(), "\n"), "/", `\/`)
+	quoted, _ := jsontext.AppendQuote(nil, s) // the error only says that invalid UTF-8 was replaced
+	return strings.ReplaceAll(string(quoted), "/", `\/`)
 }
 
 func (d *dumper) jsonData(i *config.Instance, s *ipc.InstanceStatus) string {
