@@ -4,7 +4,7 @@
 //
 // Names start with keepmesh_ and end with their unit; counters end with _total. Label values come
 // from this node's configuration or from a fixed list, so another host cannot create new series.
-// docs/metrics.md is generated from the same table by `make generate`.
+// The reference in docs/metrics.md is generated from the same table by `make generate`.
 package metrics
 
 import (

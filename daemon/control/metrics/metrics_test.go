@@ -16,7 +16,7 @@ import (
 
 //go:generate go test -vet=off -count=1 -run ^TestReferenceIsUpToDate$ -update .
 
-var update = flag.Bool("update", false, "regenerate docs/metrics.md")
+var update = flag.Bool("update", false, "regenerate the table of docs/metrics.md")
 
 func sample() *Input {
 	return &Input{
@@ -113,7 +113,7 @@ func TestHolderThatIsCutOffIsNotVerified(t *testing.T) {
 func TestTextCanBeScraped(t *testing.T) {
 	series := regexp.MustCompile(`^(keepmesh_[a-z_]+)(\{[a-z_]+="([^"\\\n]|\\.)*"(,[a-z_]+="([^"\\\n]|\\.)*")*\})? [0-9.e+-]+$`)
 	family, seen := "", map[string]bool{}
-	for line := range strings.Lines(text(t, sample())) {
+	for line := range strings.Lines(text(t, completeSample())) {
 		line = strings.TrimSuffix(line, "\n")
 		if words := strings.Fields(line); words[0] == "#" {
 			if words[1] == "TYPE" && (words[3] == "counter") != strings.HasSuffix(words[2], "_total") {
@@ -136,74 +136,52 @@ func TestTextCanBeScraped(t *testing.T) {
 		}
 		seen[name] = true
 	}
-	if len(seen) < len(table) {
-		t.Errorf("%d lines for %d metrics", len(seen), len(table))
+	for _, m := range all {
+		if !seen[m.name] {
+			t.Errorf("%s is absent; export it, or add its data to completeSample", m.name)
+		}
 	}
 }
+
+// completeSample is an input for which every metric has a series.
+func completeSample() *Input {
+	in := sample()
+	in.Events, in.APIRejections = map[string]uint64{"ALARM": 1}, map[string]uint64{"invalid_token": 1}
+	in.Processes = []Process{{Name: "vrrp"}}
+	in.Cluster.Service = status.Service{State: status.ServiceStates[0], Reason: "unknown"}
+	in.Cluster.Pools = []status.Pool{{Name: "web"}}
+	in.LVS.VirtualServers[0].RealServers[0].Served = &status.Connections{}
+	i := &in.Node.Instances[0]
+	i.Verified, i.Cloud, i.Connections = &ipc.Verified{}, &ipc.Cloud{}, &ipc.Connections{}
+	i.Terms = []ipc.Term{{Tracker: "script:a", Amount: -10}, {Tracker: "script:b", Fault: true}}
+	return in
+}
+
+// referenceHeader begins the generated table, which ends the page. The text before it is edited in place.
+const referenceHeader = "| metric | type | labels | description |\n|---|---|---|---|\n"
 
 func TestReferenceIsUpToDate(t *testing.T) {
 	const path = "../../../docs/metrics.md"
-	if *update {
-		if err := os.WriteFile(path, []byte(markdown()), 0o644); err != nil {
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	prose, rows, found := strings.Cut(string(page), referenceHeader)
+	switch {
+	case !found:
+		t.Errorf("%s lacks the header of its table; restore these lines:\n%s", path, referenceHeader)
+	case *update:
+		if err := os.WriteFile(path, []byte(prose+referenceHeader+referenceRows()), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if b, err := os.ReadFile(path); err != nil || string(b) != markdown() {
-		t.Errorf("%s is out of date (%v); run make generate", path, err)
+	case rows != referenceRows():
+		t.Errorf("%s is out of date; run make generate", path)
 	}
 }
 
-// markdown is the reference of all metrics.
-func markdown() string {
+// referenceRows returns one row of Markdown for each metric.
+func referenceRows() string {
 	var b strings.Builder
-	b.WriteString(`# Metrics
-
-The daemon serves metrics at ` + "`/metrics`" + `, in the Prometheus text format. They are available on its Unix socket, at ` + "`metrics_listen`" + ` and, in a cluster, at the ` + "`http_listen`" + ` address of mesh.conf (127.0.0.1:7980 by default).
-
-` + "```sh" + `
-curl --unix-socket /run/keepmesh/api.sock http://localhost/metrics
-curl http://127.0.0.1:7980/metrics
-` + "```" + `
-
-Each ` + "`keepmesh_instance_*`" + ` metric is also exported as ` + "`keepmesh_vrrp_instance_*`" + `, with the label ` + "`vrrp_instance`" + ` in place of ` + "`instance`" + `, which Prometheus renames when it scrapes. Alert rules with tests, and a Grafana dashboard, are in [deploy/prometheus](../deploy/prometheus).
-
-## Scraping
-
-Each node exports only its own metrics, so scrape all of them. Add these lines with ` + "`keepmesh config edit`" + `. Without a cluster or a pushed configuration, edit each node's keepalived.conf and reload.
-
-` + "```conf" + `
-global_defs {
-    metrics_listen 0.0.0.0:7981
-}
-` + "```" + `
-
-Open TCP port 7981 to Prometheus in each node's firewall. Other hosts then get the metrics and the health checks, and nothing else. In a file that keepalived also reads, write ` + "`#keepmesh: metrics_listen 0.0.0.0:7981`" + `. A ` + "`metrics_listen`" + ` in mesh.conf wins, but ends when the node leaves its cluster. A witness ignores a pushed value, because it may share its host, so set the port in its mesh.conf.
-
-**Never forward the Unix socket to the network,** as with socat. Each client would get root's rights on the whole API, and could reload or reconfigure the node.
-
-Give each cluster or pair a job whose name starts with keepmesh; the alert rules and the dashboard tell them apart by it. Within a job, each virtual router needs an instance name of its own, or they report two holders. The ` + "`instance`" + ` labels give the alerts the hosts' names. Copy the rules beside prometheus.yml, because Prometheus ignores a missing rule file.
-
-` + "```yaml" + `
-rule_files:
-  - keepmesh.rules.yml
-scrape_configs:
-  - job_name: keepmesh-edge
-    scrape_interval: 5s
-    static_configs:
-      - {targets: ["10.0.0.11:7981"], labels: {instance: lb1}}
-      - {targets: ["10.0.0.12:7981"], labels: {instance: lb2}}
-      - {targets: ["10.0.0.13:7981"], labels: {instance: lb3}}
-` + "```" + `
-
-Scrape the nodes' own addresses, not a floating one. With [` + "`http_tls`" + `](reference/mesh-conf.md#http_tls), add ` + "`scheme: https`" + ` and a ` + "`tls_config`" + ` with your CA.
-
-## Reference
-
-` + "`make generate`" + ` generates this page.
-
-| metric | type | labels | description |
-|---|---|---|---|
-`)
 	for _, m := range table {
 		labels := "-"
 		if len(m.labels) > 0 {
