@@ -16,6 +16,7 @@ godebug (
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
+	github.com/aws/aws-sdk-go-v2 v1.52.2
 	github.com/cilium/ebpf v0.22.0
 	github.com/dlclark/regexp2/v2 v2.21.0
 	github.com/godbus/dbus/v5 v5.2.4
@@ -41,6 +42,7 @@ require (
 )
 
 require (
+	github.com/aws/smithy-go v1.35.1 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/google/btree v1.1.3 // indirect
 	github.com/hashicorp/errwrap v1.1.0 // indirect

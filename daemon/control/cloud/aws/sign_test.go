@@ -31,11 +31,24 @@ func TestSignatureOfAWSsOwnSuite(t *testing.T) {
 			header.Set("Content-Type", c.kind)
 		}
 		k.token = c.token
-		sign(header, "example.amazonaws.com", c.body, k, "us-east-1", "service", now)
+		must(t, sign(t.Context(), header, "example.amazonaws.com", c.body, k, "us-east-1", "service", now))
 		want := "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/service/aws4_request, SignedHeaders=" + c.signed + ", Signature=" + c.signature
 		if got := header.Get("Authorization"); got != want {
 			t.Errorf("%s\ngot  %s\nwant %s", c.body, got, want)
 		}
+	}
+}
+
+// The request's Host header has the port of the endpoint, so the signature must cover it too.
+func TestSignatureCoversADefaultPort(t *testing.T) {
+	now := time.Now()
+	signature := func(host string) string {
+		header := http.Header{}
+		must(t, sign(t.Context(), header, host, "", keys{id: "id", secret: "secret"}, "us-east-1", "ec2", now))
+		return header.Get("Authorization")
+	}
+	if signature("ec2.example:443") == signature("ec2.example") {
+		t.Error("the port is not signed")
 	}
 }
 
