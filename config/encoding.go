@@ -1,34 +1,42 @@
 package config
 
 import (
-	"encoding/binary"
 	"fmt"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
 
 	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
-// Text converts a file to UTF-8 if a Windows program saved it as UTF-16. That is recognized by a
-// byte-order mark or, without one, by the first character, which is always ASCII.
+// Text converts a file to UTF-8 if a Windows program saved it as UTF-16, which is recognized by its
+// byte-order mark. Other text is returned unchanged; see [CheckByteOrderMark].
 func Text(raw string) (text string, was16 bool) {
-	var order binary.ByteOrder
-	switch {
-	case len(raw) < 2:
+	text, err := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().String(raw)
+	if err != nil || raw == "" {
 		return raw, false
-	case raw[0] == 0xff && raw[1] == 0xfe, raw[0] != 0 && raw[1] == 0 && len(raw) > 3 && raw[2] != 0 && raw[3] == 0:
-		order = binary.LittleEndian
-	case raw[0] == 0xfe && raw[1] == 0xff, raw[0] == 0 && raw[1] != 0 && len(raw) > 3 && raw[2] == 0 && raw[3] != 0:
-		order = binary.BigEndian
+	}
+	return text, true
+}
+
+// CheckByteOrderMark returns an error if the file with the given name seems to be UTF-16 without a
+// byte-order mark, which [Text] does not convert. The error names the fix, and never quotes the text.
+func CheckByteOrderMark(name, raw string) error {
+	if len(raw) < 4 {
+		return nil
+	}
+	// A file begins with ASCII, so every other byte is zero.
+	var encoding string
+	switch [4]bool{raw[0] == 0, raw[1] == 0, raw[2] == 0, raw[3] == 0} {
+	case [4]bool{false, true, false, true}:
+		encoding = "UTF-16LE"
+	case [4]bool{true, false, true, false}:
+		encoding = "UTF-16BE"
 	default:
-		return raw, false
+		return nil
 	}
-	units := make([]uint16, len(raw)/2)
-	for n := range units {
-		units[n] = order.Uint16([]byte(raw[2*n : 2*n+2]))
-	}
-	return strings.TrimPrefix(string(utf16.Decode(units)), byteOrderMark), true
+	return fmt.Errorf("%s is in UTF-16 without a byte-order mark; save it in UTF-8, for example with `iconv -f %s -t UTF-8`", name, encoding)
 }
 
 const byteOrderMark = "\ufeff"

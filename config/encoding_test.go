@@ -29,7 +29,6 @@ func TestMeshConfAsWindowsProgramsSaveIt(t *testing.T) {
 		"old Macs":                strings.ReplaceAll(meshText, "\n", "\r"),
 		"no end of the last line": strings.TrimSuffix(meshText, "\n"),
 		"UTF-16":                  in16(binary.LittleEndian, "\ufeff"+meshText),
-		"UTF-16 without a mark":   in16(binary.LittleEndian, meshText),
 		"big-endian UTF-16":       in16(binary.BigEndian, "\ufeff"+meshText),
 		"blanks of a web page":    strings.ReplaceAll(meshText, "    ", "\u00a0 \u00a0 "),
 		"zero-width blanks":       strings.ReplaceAll(meshText, "edge", "\u200bedge"),
@@ -41,6 +40,30 @@ func TestMeshConfAsWindowsProgramsSaveIt(t *testing.T) {
 		m, problems := Inspect(path, Options{})
 		if m == nil || len(problems) > 0 || m.ClusterName != "edge" || len(m.Join) != 2 {
 			t.Errorf("%s: %+v %v", name, m, problems)
+		}
+	}
+}
+
+func TestUTF16WithoutItsMarkIsRefused(t *testing.T) {
+	for encoding, text := range map[string]string{
+		"UTF-16LE": in16(binary.LittleEndian, meshText),
+		"UTF-16BE": in16(binary.BigEndian, meshText),
+	} {
+		files := []BundleFile{{Path: "main", Text: "include part\n"}, {Path: "part", Text: text}}
+		for _, main := range []string{"main", "part"} {
+			_, mesh, problems := LoadEitherFrom(Bundle{Name: main, Files: files}, Options{})
+			isRefused := len(problems) > 0 && problems[0].Severity == Error && strings.Contains(problems[0].String(), "iconv -f "+encoding)
+			if mesh != nil || !isRefused {
+				t.Errorf("%s, read from %s: %v", encoding, main, problems)
+			}
+		}
+	}
+}
+
+func TestTextWithoutAMarkIsUnchanged(t *testing.T) {
+	for _, raw := range []string{"", "a", "\xff", "caf\xe9", "\ufeffa"} {
+		if text, was16 := Text(raw); text != raw || was16 {
+			t.Errorf("%q became %q, %t", raw, text, was16)
 		}
 	}
 }

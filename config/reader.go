@@ -92,6 +92,9 @@ func (r *reader) open(name string, from []Pos) error {
 	if err != nil {
 		return err
 	}
+	if err := CheckByteOrderMark(name, text); err != nil {
+		return err
+	}
 	text = r.plain(name, text)
 	if r.total += len(text); r.total > maxTotalSize {
 		return &limitError{fmt.Sprintf("all files together have more than %d bytes", maxTotalSize), ""}

@@ -14,6 +14,7 @@ var clientModules = map[string]string{
 	"github.com/vishvananda/netns":   "netlink imports it",
 	"golang.org/x/net":               "preflight.Verdict and vrids.Known are in packages that also set classic socket filters",
 	"golang.org/x/sys":               "most packages with exposed types also make system calls",
+	"golang.org/x/text":              "config.Bundle is in the package that also decodes UTF-16",
 }
 
 func TestClientLinksOnlyTheModulesThatItsTypesNeed(t *testing.T) {

@@ -243,6 +243,16 @@ func TestRemovingATokenEndsItsStream(t *testing.T) {
 	}
 }
 
+func TestTokensInUTF16NeedTheirMark(t *testing.T) {
+	text := strings.Join(strings.Split(threeTokens, ""), "\x00") + "\x00"
+	if list, err := parseTokens(tokensFile, "\xff\xfe"+text); err != nil || len(list) != 3 {
+		t.Errorf("with the mark: %d tokens, %v", len(list), err)
+	}
+	if _, err := parseTokens(tokensFile, text); err == nil || !strings.Contains(err.Error(), "save it in UTF-8") {
+		t.Errorf("without the mark: %v", err)
+	}
+}
+
 // A file that is accepted grants only what its lines say, and only to the exact token.
 func FuzzAPITokens(f *testing.F) {
 	f.Add(threeTokens, "Bearer "+tokenOf(mayOperate))

@@ -71,6 +71,9 @@ func readTokensFor(daemon safepath.DaemonUser, dir string) (list []apiToken, exi
 
 // parseTokens parses the file with the given name. Its errors never quote the text.
 func parseTokens(name, text string) (out []apiToken, err error) {
+	if err := config.CheckByteOrderMark(name, text); err != nil {
+		return nil, err
+	}
 	plain, _ := config.Text(text) // Windows editors may save UTF-16
 	for n, line := range strings.Split(strings.TrimPrefix(plain, "\ufeff"), "\n") {
 		f := strings.Fields(line)
