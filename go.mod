@@ -21,11 +21,13 @@ require (
 	github.com/dlclark/regexp2/v2 v2.21.0
 	github.com/godbus/dbus/v5 v5.2.4
 	github.com/google/go-cmp v0.7.0
+	github.com/google/nftables v0.4.0
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-msgpack/v2 v2.1.5
 	github.com/hashicorp/memberlist v0.7.0
 	github.com/hashicorp/raft v1.8.0
 	github.com/mdlayher/arp v0.0.0-20260528070854-93566ba168e9
+	github.com/mdlayher/netlink v1.11.2
 	github.com/miekg/dns v1.1.76
 	github.com/moby/ipvs v1.1.0
 	github.com/sirupsen/logrus v1.10.3

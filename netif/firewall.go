@@ -9,7 +9,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink/nl"
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
 
@@ -26,7 +27,7 @@ import (
 // table cannot be loaded. Other programs can therefore change them, which [Firewall.Damaged]
 // detects, and they outlive a crash until [RemoveTables] is called.
 type Firewall struct {
-	conn     *nfConn
+	conn     *nftConn
 	names    *interfaceTable
 	name     string
 	priority int
@@ -54,12 +55,12 @@ func (a blockedAddress) compare(b blockedAddress) int {
 	return cmp.Or(a.addr.Compare(b.addr), cmp.Compare(a.index, b.index))
 }
 
-func (a blockedAddress) element() nfElement {
+func (a blockedAddress) element() nftables.SetElement {
 	key := a.addr.AsSlice()
 	if a.index != 0 {
 		key = binary.NativeEndian.AppendUint32(key, a.index)
 	}
-	return nfElement{key: key}
+	return nftables.SetElement{Key: key}
 }
 
 // Tables holds the settings nftables, nftables_priority and nftables_counters, or their
@@ -72,7 +73,7 @@ type Tables struct {
 
 // NewFirewall opens the socket and changes nothing.
 func NewFirewall(tables Tables) (*Firewall, error) {
-	c, err := dialNetfilter()
+	c, err := dialNFTables()
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func NewFirewall(tables Tables) (*Firewall, error) {
 	}
 	f := &Firewall{conn: c, names: names, name: tables.Name, priority: tables.Priority}
 	for i, family := range []uint8{unix.NFPROTO_IPV4, unix.NFPROTO_IPV6} {
-		f.families[i] = firewallFamily{nfTable: nfTable{family: family, name: tables.Name, counts: tables.Counters}, blocked: map[blockedAddress]int{}}
+		f.families[i] = firewallFamily{nfTable: nfTable{conn: c, family: family, name: tables.Name, counts: tables.Counters}, blocked: map[blockedAddress]int{}}
 	}
 	return f, nil
 }
@@ -93,7 +94,8 @@ func (f *Firewall) Close() error {
 	var errs []error
 	for i := range f.families {
 		if t := &f.families[i]; t.exists {
-			errs = append(errs, f.conn.commit([]*nl.NetlinkRequest{t.add(), t.remove()}))
+			t.remove()
+			errs = append(errs, f.conn.commit())
 			t.exists = false
 		}
 	}
@@ -141,11 +143,11 @@ func (f *Firewall) Set(virtuals []Virtual, lent []Address, guard4, guard6 bool) 
 
 // rebuild replaces the table in one transaction, or removes it if it is not needed.
 func (f *Firewall) rebuild(t *firewallFamily, needed bool) error {
-	all := []*nl.NetlinkRequest{t.add(), t.remove()} // whether or not it exists
+	t.remove()
 	if needed {
-		all = append(all, t.build(f.priority)...)
+		t.build(f.priority)
 	}
-	if err := f.conn.commit(all); err != nil {
+	if err := f.conn.commit(); err != nil {
 		return err
 	}
 	if t.exists = needed; needed {
@@ -186,15 +188,15 @@ func (f *Firewall) change(addrs []Address, by int) error {
 			lists[which] = append(lists[which], key)
 		}
 	}
-	kind := unix.NFT_MSG_NEWSETELEM
+	apply := (*nfTable).addElements
 	if by < 0 {
-		kind = unix.NFT_MSG_DELSETELEM
+		apply = (*nfTable).removeElements
 	}
 	var errs []error
 	for i, keys := range lists {
-		t := &f.families[i]
-		if all := t.members(kind, keys); t.guards && t.exists && len(all) > 0 {
-			err := f.conn.commit(all)
+		if t := &f.families[i]; t.guards && t.exists && len(keys) > 0 {
+			t.changeBlocked(apply, keys)
+			err := f.conn.commit()
 			if by > 0 && errors.Is(err, unix.ENOENT) { // another program has removed the table
 				err = f.rebuild(t, true)
 			}
@@ -206,102 +208,94 @@ func (f *Firewall) change(addrs []Address, by int) error {
 	return errors.Join(errs...)
 }
 
-// members returns the messages that add or remove blocked addresses.
-func (t *firewallFamily) members(kind int, keys []blockedAddress) []*nl.NetlinkRequest {
-	sets := map[string][]nfElement{}
+// changeBlocked adds or removes blocked addresses, each in its set.
+func (t *firewallFamily) changeBlocked(apply func(*nfTable, string, []nftables.SetElement), keys []blockedAddress) {
+	var global, linkLocal []nftables.SetElement
 	for _, k := range keys {
-		name := "vips"
-		if k.index != 0 {
-			name = "vips_link_local"
+		if k.index == 0 {
+			global = append(global, k.element())
+		} else {
+			linkLocal = append(linkLocal, k.element())
 		}
-		sets[name] = append(sets[name], k.element())
 	}
-	var out []*nl.NetlinkRequest
-	for _, name := range slices.Sorted(maps.Keys(sets)) {
-		out = append(out, t.elements(kind, name, sets[name])...)
-	}
-	return out
+	apply(&t.nfTable, "vips", global)
+	apply(&t.nfTable, "vips_link_local", linkLocal)
 }
 
-// build returns the messages that create the table's contents.
-func (t *firewallFamily) build(priority int) []*nl.NetlinkRequest {
+// build creates the table with its contents.
+func (t *firewallFamily) build(priority int) {
 	six := t.family == unix.NFPROTO_IPV6
-	t.sets = 0
-	all := []*nl.NetlinkRequest{t.add()}
+	t.add()
 	if len(t.parents) > 0 {
-		all = append(all, t.virtualSets(six)...)
+		t.virtualSets(six)
 	}
 	if t.guards {
-		all = append(all, t.guardSets(six)...)
+		t.guardSets(six)
 	}
-	all = append(all, t.chain("out", &nfHook{unix.NF_INET_LOCAL_OUT, priority}))
+	t.baseChain("out", nftables.ChainHookOutput, priority)
 	if t.guards {
-		all = append(all, t.chain("in", &nfHook{unix.NF_INET_LOCAL_IN, priority}))
+		t.baseChain("in", nftables.ChainHookInput, priority)
 		if six {
-			all = append(all, t.chain("in_link_local", nil), t.chain("out_link_local", nil))
+			t.chain("in_link_local")
+			t.chain("out_link_local")
 		}
 	}
 	if len(t.parents) > 0 {
-		all = append(all, t.virtualRules(six)...)
+		t.virtualRules(six)
 	}
 	if t.guards {
-		all = append(all, t.guardRules(six)...)
-		all = append(all, t.members(unix.NFT_MSG_NEWSETELEM, slices.SortedFunc(maps.Keys(t.blocked), blockedAddress.compare))...)
+		t.guardRules(six)
+		t.changeBlocked((*nfTable).addElements, slices.SortedFunc(maps.Keys(t.blocked), blockedAddress.compare))
 	}
-	return all
 }
 
 // icmpv6 puts the type of an ICMPv6 message into register 1, for what follows.
-func icmpv6(test *nl.RtAttr) []*nl.RtAttr {
-	return []*nl.RtAttr{
-		nfMeta(unix.NFT_META_L4PROTO, reg1), nfEqual([]byte{unix.IPPROTO_ICMPV6}),
-		nfPayload(unix.NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1), test,
-	}
+func icmpv6(test expr.Any) []expr.Any {
+	return []expr.Any{nfMeta(expr.MetaKeyL4PROTO, reg1), nfEqual([]byte{unix.IPPROTO_ICMPV6}), nfPayload(transportHeader, 0, 1), test}
 }
 
-func (t *firewallFamily) guardSets(six bool) []*nl.NetlinkRequest {
+// linkLocalType is the type of a key that has an IPv6 address and an interface.
+func linkLocalType() nftables.SetDatatype {
+	return nftables.MustConcatSetType(nftables.TypeIP6Addr, nftables.TypeIFIndex)
+}
+
+func (t *firewallFamily) guardSets(six bool) {
 	if !six {
-		return []*nl.NetlinkRequest{t.set(nfSet{name: "vips", keyType: nfIPv4, keyLen: 4})}
+		t.set(nftables.Set{Name: "vips", KeyType: nftables.TypeIPAddr}, nil)
+		return
 	}
-	all := []*nl.NetlinkRequest{t.set(nfSet{name: "vips", keyType: nfIPv6, keyLen: 16})}
-	all = append(all, t.icmpv6Types("neighbor-discovery", neighbourSolicit, neighbourAdvert)...)
-	return append(all, t.set(nfSet{name: "vips_link_local", keyType: nfIPv6<<6 | nfInterface, keyLen: 20}))
+	t.set(nftables.Set{Name: "vips", KeyType: nftables.TypeIP6Addr}, nil)
+	t.icmpv6Types("neighbor-discovery", neighbourSolicit, neighbourAdvert)
+	t.set(nftables.Set{Name: "vips_link_local", KeyType: linkLocalType()}, nil)
 }
 
-// icmpv6Types is a constant set of types of ICMPv6 messages.
-func (t *firewallFamily) icmpv6Types(name string, types ...byte) []*nl.NetlinkRequest {
-	var all []nfElement
+// icmpv6Types creates a constant set of types of ICMPv6 messages.
+func (t *firewallFamily) icmpv6Types(name string, types ...byte) {
+	var all []nftables.SetElement
 	for _, x := range types {
-		all = append(all, nfElement{key: []byte{x}})
+		all = append(all, nftables.SetElement{Key: []byte{x}})
 	}
-	return append([]*nl.NetlinkRequest{t.set(nfSet{name: name, keyType: nfICMPv6, keyLen: 1, flags: unix.NFT_SET_CONSTANT})},
-		t.elements(unix.NFT_MSG_NEWSETELEM, name, all)...)
+	t.set(nftables.Set{Name: name, KeyType: nftables.TypeICMP6Type, Constant: true}, all)
 }
 
-// guardRules returns the rules that drop traffic to and from a blocked address.
-func (t *firewallFamily) guardRules(six bool) []*nl.NetlinkRequest {
-	const network = unix.NFT_PAYLOAD_NETWORK_HEADER
-	drop := nfVerdict(nfDrop, "")
+// guardRules creates the rules that drop traffic to and from a blocked address.
+func (t *firewallFamily) guardRules(six bool) {
 	if !six {
-		return []*nl.NetlinkRequest{
-			t.rule("out", nfPayload(network, 12, 4), nfLookup("vips"), drop),
-			t.rule("in", nfPayload(network, 16, 4), nfLookup("vips"), drop),
-		}
+		t.rule("out", nfPayload(networkHeader, 12, 4), nfLookup("vips"), nfDrop())
+		t.rule("in", nfPayload(networkHeader, 16, 4), nfLookup("vips"), nfDrop())
+		return
 	}
 	linkLocal := append([]byte{0xfe, 0x80}, make([]byte, 14)...)
 	ten := append([]byte{0xff, 0xc0}, make([]byte, 14)...)
-	var all []*nl.NetlinkRequest
 	for _, c := range []struct {
 		name   string
 		offset uint32
-		iface  uint32
-	}{{"out", 8, unix.NFT_META_OIF}, {"in", 24, unix.NFT_META_IIF}} {
-		addr := nfPayload(network, c.offset, 16)
-		all = append(all,
-			t.rule(c.name, append(icmpv6(nfLookup("neighbor-discovery")), nfVerdict(nfAccept, ""))...),
-			t.rule(c.name, addr, nfMask(ten), nfEqual(linkLocal), nfVerdict(unix.NFT_GOTO, c.name+"_link_local")),
-			t.rule(c.name, addr, nfLookup("vips"), drop),
-			t.rule(c.name+"_link_local", addr, nfMeta(c.iface, reg2), nfLookup("vips_link_local"), drop))
+		iface  expr.MetaKey
+	}{{"out", 8, expr.MetaKeyOIF}, {"in", 24, expr.MetaKeyIIF}} {
+		addr := nfPayload(networkHeader, c.offset, 16)
+		t.rule(c.name, append(icmpv6(nfLookup("neighbor-discovery")), &expr.Verdict{Kind: expr.VerdictAccept})...)
+		t.rule(c.name, addr, nfMask(ten), nfEqual(linkLocal), &expr.Verdict{Kind: expr.VerdictGoto, Chain: c.name + "_link_local"})
+		t.rule(c.name, addr, nfLookup("vips"), nfDrop())
+		t.rule(c.name+"_link_local", addr, nfMeta(c.iface, reg2), nfLookup("vips_link_local"), nfDrop())
 	}
-	return all
 }

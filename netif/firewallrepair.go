@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/netif/nlattr"
@@ -22,7 +21,7 @@ type tablePrint string
 // fingerprint returns the print of a table, or an error that wraps ENOENT if there is none.
 func (c *nfConn) fingerprint(t *nfTable) (tablePrint, error) {
 	var b []byte
-	err := c.read(t.message(unix.NFT_MSG_GETTABLE, 0), func(typ uint16, v []byte) {
+	err := c.read(t.query(unix.NFT_MSG_GETTABLE), func(typ uint16, v []byte) {
 		if typ == nftaTableHandle || typ == unix.NFTA_TABLE_FLAGS {
 			b = append(b, v...)
 		}
@@ -30,7 +29,7 @@ func (c *nfConn) fingerprint(t *nfTable) (tablePrint, error) {
 	if err != nil {
 		return "", err
 	}
-	err = c.dump(t.message(unix.NFT_MSG_GETRULE, 0), func(typ uint16, v []byte) {
+	err = c.dump(t.query(unix.NFT_MSG_GETRULE), func(typ uint16, v []byte) {
 		if typ == unix.NFTA_RULE_HANDLE {
 			b = append(b, v...)
 		}
@@ -90,7 +89,7 @@ func (f *Firewall) blocksAny(t *firewallFamily, addrs map[netip.Addr]bool) (foun
 		size = 16
 	}
 	for _, set := range []string{"vips", "vips_link_local"} {
-		request := t.message(unix.NFT_MSG_GETSETELEM, 0, nfString(unix.NFTA_SET_ELEM_LIST_SET, set))
+		request := t.query(unix.NFT_MSG_GETSETELEM, nfString(unix.NFTA_SET_ELEM_LIST_SET, set))
 		err := f.conn.dump(request, func(typ uint16, elements []byte) {
 			if typ != unix.NFTA_SET_ELEM_LIST_ELEMENTS {
 				return
@@ -139,22 +138,18 @@ func RemoveTables(name string) error {
 	if !NetfilterLoaded() {
 		return nil
 	}
-	c, err := dialNetfilter()
+	c, err := dialNFTables()
 	if err != nil {
 		return err
 	}
 	defer c.close()
-	var all []*nl.NetlinkRequest
 	for _, family := range markFamilies {
-		t := &nfTable{family: family, name: name}
+		t := &nfTable{conn: c, family: family, name: name}
 		if _, err := c.fingerprint(t); !errors.Is(err, unix.ENOENT) {
-			all = append(all, t.add(), t.remove())
+			t.remove()
 		}
 	}
-	if len(all) == 0 {
-		return nil
-	}
-	if err := c.commit(all); err != nil {
+	if err := c.commit(); err != nil {
 		return fmt.Errorf("removing the nftables table %s: %w", name, err)
 	}
 	return nil

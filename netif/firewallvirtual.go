@@ -5,7 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/vishvananda/netlink/nl"
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
 
@@ -18,29 +19,26 @@ const (
 	reportV2           = 143
 )
 
-// virtualSets returns the sets of interfaces whose own traffic must not reach the LAN. All sets
+// virtualSets creates the sets of interfaces whose own traffic must not reach the LAN. All sets
 // except "answers" have keepalived's names.
-func (t *firewallFamily) virtualSets(six bool) []*nl.NetlinkRequest {
-	var pairs, own, lent []nfElement
+func (t *firewallFamily) virtualSets(six bool) {
+	var pairs, own, lent []nftables.SetElement
 	for _, v := range slices.Sorted(maps.Keys(t.parents)) {
 		key := binary.NativeEndian.AppendUint32(nil, v)
-		pairs = append(pairs, nfElement{key: key, data: binary.NativeEndian.AppendUint32(nil, t.parents[v])})
-		own = append(own, nfElement{key: key})
+		pairs = append(pairs, nftables.SetElement{Key: key, Val: binary.NativeEndian.AppendUint32(nil, t.parents[v])})
+		own = append(own, nftables.SetElement{Key: key})
 	}
-	const add = unix.NFT_MSG_NEWSETELEM
-	all := []*nl.NetlinkRequest{t.set(nfSet{name: "vmac_map", keyType: nfInterface, keyLen: 4, dataType: nfInterface, dataLen: 4, flags: unix.NFT_SET_MAP})}
-	all = append(all, t.elements(add, "vmac_map", pairs)...)
+	t.set(nftables.Set{Name: "vmac_map", KeyType: nftables.TypeIFIndex, IsMap: true, DataType: nftables.TypeIFIndex}, pairs)
 	if !six {
-		return all
+		return
 	}
 	for _, a := range t.lent {
 		lent = append(lent, a.element())
 	}
-	all = append(append(all, t.set(nfSet{name: "vmac_set", keyType: nfInterface, keyLen: 4})), t.elements(add, "vmac_set", own)...)
-	all = append(all, t.icmpv6Types("mld-report", reportV1, doneV1, reportV2)...)
-	all = append(all, t.icmpv6Types("answers", echoReply, neighbourAdvert)...)
-	all = append(all, t.set(nfSet{name: "parent_link_local", keyType: nfIPv6<<6 | nfInterface, keyLen: 20}))
-	return append(all, t.elements(add, "parent_link_local", lent)...)
+	t.set(nftables.Set{Name: "vmac_set", KeyType: nftables.TypeIFIndex}, own)
+	t.icmpv6Types("mld-report", reportV1, doneV1, reportV2)
+	t.icmpv6Types("answers", echoReply, neighbourAdvert)
+	t.set(nftables.Set{Name: "parent_link_local", KeyType: linkLocalType()}, lent)
 }
 
 // metaOIFKind is NFT_META_OIFKIND, the kind of the output interface in 16
@@ -49,22 +47,26 @@ const metaOIFKind = 27
 
 var macvlanKind = append([]byte(MACVLAN), make([]byte, 16-len(MACVLAN))...)
 
-// virtualRules returns the rules that move IGMP and MLD messages to the parent and drop Router
+// virtualRules creates the rules that move IGMP and MLD messages to the parent and drop Router
 // Solicitations. They also drop replies for the parent's address, to solicitations and to all-nodes
 // echo requests, which both interfaces receive.
-func (t *firewallFamily) virtualRules(six bool) []*nl.NetlinkRequest {
-	const network = unix.NFT_PAYLOAD_NETWORK_HEADER
-	drop := nfVerdict(nfDrop, "")
-	if !six {
-		return []*nl.NetlinkRequest{t.rule("out", nfPayload(network, 9, 1), nfEqual([]byte{unix.IPPROTO_IGMP}),
-			nfMeta(metaOIFKind, reg1), nfEqual(macvlanKind), nfPayload(network, 16, 4),
-			nfMeta(unix.NFT_META_OIF, reg2), nfMap("vmac_map"), nfDuplicate(), drop)}
+func (t *firewallFamily) virtualRules(six bool) {
+	isMACVLAN := []expr.Any{nfMeta(metaOIFKind, reg1), nfEqual(macvlanKind)}
+	// offset and length locate the destination address in the network header.
+	moveToParent := func(offset, length uint32) []expr.Any {
+		return []expr.Any{
+			nfPayload(networkHeader, offset, length), nfMeta(expr.MetaKeyOIF, reg2), nfMap("vmac_map", reg2),
+			&expr.Dup{RegAddr: reg1, RegDev: reg2, IsRegDevSet: true}, nfDrop(),
+		}
 	}
-	report := append(icmpv6(nfLookup("mld-report")), nfMeta(metaOIFKind, reg1), nfEqual(macvlanKind),
-		nfPayload(network, 24, 16), nfMeta(unix.NFT_META_OIF, reg2), nfMap("vmac_map"), nfDuplicate(), drop)
-	solicit := append(icmpv6(nfEqual([]byte{routerSolicitation})), nfMeta(metaOIFKind, reg1), nfEqual(macvlanKind),
-		nfMeta(unix.NFT_META_OIF, reg1), nfLookup("vmac_set"), drop)
-	answer := append(icmpv6(nfLookup("answers")),
-		nfPayload(network, 8, 16), nfMeta(unix.NFT_META_OIF, reg2), nfLookup("parent_link_local"), drop)
-	return []*nl.NetlinkRequest{t.rule("out", report...), t.rule("out", solicit...), t.rule("out", answer...)}
+	if !six {
+		isIGMP := []expr.Any{nfPayload(networkHeader, 9, 1), nfEqual([]byte{unix.IPPROTO_IGMP})}
+		t.rule("out", slices.Concat(isIGMP, isMACVLAN, moveToParent(16, 4))...)
+		return
+	}
+	t.rule("out", slices.Concat(icmpv6(nfLookup("mld-report")), isMACVLAN, moveToParent(24, 16))...)
+	isSolicitation := slices.Concat(icmpv6(nfEqual([]byte{routerSolicitation})), isMACVLAN)
+	t.rule("out", append(isSolicitation, nfMeta(expr.MetaKeyOIF, reg1), nfLookup("vmac_set"), nfDrop())...)
+	t.rule("out", append(icmpv6(nfLookup("answers")),
+		nfPayload(networkHeader, 8, 16), nfMeta(expr.MetaKeyOIF, reg2), nfLookup("parent_link_local"), nfDrop())...)
 }

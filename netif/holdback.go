@@ -8,7 +8,8 @@ import (
 	"os"
 	"slices"
 
-	"github.com/vishvananda/netlink/nl"
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
 
@@ -40,26 +41,24 @@ const (
 	// afterIPVS is a priority behind the hooks of IPVS, which are at 98 to 100.
 	afterIPVS = 110
 
-	networkHeader, transportHeader = 1, 2 // NFT_PAYLOAD_*_HEADER
-	tcpFlagsOffset                 = 13
-	tcpSYN, tcpRST                 = 0x02, 0x04
-	loopbackIndex                  = 1
+	tcpFlagsOffset = 13
+	tcpSYN, tcpRST = 0x02, 0x04
+	loopbackIndex  = 1
 )
 
 // SetHoldBack replaces the tables in one transaction. [RemoveTables] removes them.
 func SetHoldBack(h *HoldBack) error {
-	c, err := dialNetfilter()
+	c, err := dialNFTables()
 	if err != nil {
 		return err
 	}
 	defer c.close()
-	var all []*nl.NetlinkRequest
 	for _, family := range markFamilies {
-		t := &nfTable{family: family, name: HoldBackTable}
-		all = append(all, t.add(), t.remove(), t.add())
-		all = append(all, h.messages(t)...)
+		t := &nfTable{conn: c, family: family, name: HoldBackTable}
+		t.remove()
+		h.build(t)
 	}
-	if err := c.commit(all); err != nil {
+	if err := c.commit(); err != nil {
 		return fmt.Errorf("nftables table %s: %w", HoldBackTable, err)
 	}
 	return nil
@@ -73,83 +72,76 @@ func HasHoldBack() (bool, error) {
 	}
 	defer c.close()
 	t := &nfTable{family: unix.NFPROTO_IPV4, name: HoldBackTable}
-	err = c.read(t.message(unix.NFT_MSG_GETCHAIN, 0, nfString(unix.NFTA_CHAIN_NAME, holdBackOutput)), func(uint16, []byte) {})
+	err = c.read(t.query(unix.NFT_MSG_GETCHAIN, nfString(unix.NFTA_CHAIN_NAME, holdBackOutput)), func(uint16, []byte) {})
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-func (h *HoldBack) messages(t *nfTable) []*nl.NetlinkRequest {
-	drop := nfVerdict(nfDrop, "")
-	isTCP := []*nl.RtAttr{nfMeta(unix.NFT_META_L4PROTO, reg1), nfEqual([]byte{unix.IPPROTO_TCP})}
-	withFlag := func(flag, want byte) []*nl.RtAttr {
-		return slices.Concat(isTCP, []*nl.RtAttr{nfPayload(transportHeader, tcpFlagsOffset, 1), nfMask([]byte{flag}), nfEqual([]byte{want})})
+func (h *HoldBack) build(t *nfTable) {
+	isTCP := []expr.Any{nfMeta(expr.MetaKeyL4PROTO, reg1), nfEqual([]byte{unix.IPPROTO_TCP})}
+	withFlag := func(flag, want byte) []expr.Any {
+		return slices.Concat(isTCP, []expr.Any{nfPayload(transportHeader, tcpFlagsOffset, 1), nfMask([]byte{flag}), nfEqual([]byte{want})})
 	}
+	isOfFamily := func(a netip.AddrPort) bool { return a.Addr().Is4() == (t.family == unix.NFPROTO_IPV4) }
 
-	all := []*nl.NetlinkRequest{t.chain(holdBackOutput, &nfHook{unix.NF_INET_LOCAL_OUT, 0})}
-	all = append(all, dropFrom(t, holdBackOutput, "services", h.Services, withFlag(tcpRST, tcpRST))...)
+	t.add()
+	t.baseChain(holdBackOutput, nftables.ChainHookOutput, 0)
+	dropFrom(t, holdBackOutput, "services", h.Services, withFlag(tcpRST, tcpRST))
 	if t.family == unix.NFPROTO_IPV4 && h.PrivateGroup.IsValid() {
-		all = append(all, t.rule(holdBackOutput, append(byOtherUser(h.PrivateGroup), drop)...))
+		t.rule(holdBackOutput, append(byOtherUser(h.PrivateGroup), nfDrop())...)
 	}
-	if rules := dropFrom(t, "forward", "nat_servers", h.NATServers, isTCP); len(rules) > 0 {
-		all = append(all, t.chain("forward", &nfHook{unix.NF_INET_FORWARD, afterIPVS}))
-		all = append(all, rules...)
+	if slices.ContainsFunc(h.NATServers, isOfFamily) {
+		t.baseChain("forward", nftables.ChainHookForward, afterIPVS)
+		dropFrom(t, "forward", "nat_servers", h.NATServers, isTCP)
 	}
 	if len(h.Marks) > 0 {
-		all = append(all, t.chain("in", &nfHook{unix.NF_INET_LOCAL_IN, afterIPVS}))
+		t.baseChain("in", nftables.ChainHookInput, afterIPVS)
 	}
 	for _, mark := range h.Marks {
-		isMarked := []*nl.RtAttr{nfMeta(unix.NFT_META_MARK, reg1), nfEqual(binary.NativeEndian.AppendUint32(nil, mark))}
-		all = append(all, t.rule("in", slices.Concat(isMarked, withFlag(tcpSYN, 0), []*nl.RtAttr{drop})...))
+		isMarked := []expr.Any{nfMeta(expr.MetaKeyMARK, reg1), nfEqual(binary.NativeEndian.AppendUint32(nil, mark))}
+		t.rule("in", slices.Concat(isMarked, withFlag(tcpSYN, 0), []expr.Any{nfDrop()})...)
 	}
-	return all
 }
 
 // byOtherUser is `oif lo ip daddr GROUP meta skuid != UID`. The kernel's own sockets have no user,
 // and do not match.
-func byOtherUser(group netip.Addr) []*nl.RtAttr {
+func byOtherUser(group netip.Addr) []expr.Any {
 	const destinationOffset = 16
 	native := func(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
-	return []*nl.RtAttr{
-		nfMeta(unix.NFT_META_OIF, reg1), nfEqual(native(loopbackIndex)),
+	return []expr.Any{
+		nfMeta(expr.MetaKeyOIF, reg1), nfEqual(native(loopbackIndex)),
 		nfPayload(networkHeader, destinationOffset, 4), nfEqual(group.AsSlice()),
-		nfMeta(unix.NFT_META_SKUID, reg1),
-		nfExpression("cmp", nfUint32(unix.NFTA_CMP_SREG, reg1), nfUint32(unix.NFTA_CMP_OP, unix.NFT_CMP_NEQ),
-			nfNest(unix.NFTA_CMP_DATA, nl.NewRtAttr(unix.NFTA_DATA_VALUE, native(uint32(os.Geteuid()))))),
+		nfMeta(expr.MetaKeySKUID, reg1), &expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: native(uint32(os.Geteuid()))},
 	}
 }
 
-// dropFrom returns the sets and rules that drop the packets that match and come from one of the
+// dropFrom creates the sets and rules that drop the packets that match and come from one of the
 // sources of the table's family.
-func dropFrom(t *nfTable, chain, name string, sources []netip.AddrPort, match []*nl.RtAttr) (all []*nl.NetlinkRequest) {
-	addressType, offset, size, portRegister := uint32(nfIPv4), uint32(12), uint32(4), uint32(unix.NFT_REG32_01)
+func dropFrom(t *nfTable, chain, name string, sources []netip.AddrPort, match []expr.Any) {
+	addressType, offset, portRegister := nftables.TypeIPAddr, uint32(12), uint32(unix.NFT_REG32_01)
 	if t.family == unix.NFPROTO_IPV6 {
-		addressType, offset, size, portRegister = nfIPv6, 8, 16, reg2
+		addressType, offset, portRegister = nftables.TypeIP6Addr, 8, reg2
 	}
-	var onePort, anyPort []nfElement
+	var onePort, anyPort []nftables.SetElement
 	for _, s := range sources {
 		switch {
 		case s.Addr().Is4() != (t.family == unix.NFPROTO_IPV4):
 		case s.Port() == 0:
-			anyPort = append(anyPort, nfElement{key: s.Addr().AsSlice()})
+			anyPort = append(anyPort, nftables.SetElement{Key: s.Addr().AsSlice()})
 		default:
-			onePort = append(onePort, nfElement{key: markKey(s.Addr(), s.Port())})
+			onePort = append(onePort, nftables.SetElement{Key: markKey(s.Addr(), s.Port())})
 		}
 	}
-	add := func(set nfSet, elements []nfElement, load ...*nl.RtAttr) {
+	add := func(set string, key nftables.SetDatatype, elements []nftables.SetElement, load ...expr.Any) {
 		if len(elements) == 0 {
 			return
 		}
-		all = append(all, t.set(set))
-		all = append(all, t.elements(unix.NFT_MSG_NEWSETELEM, set.name, elements)...)
-		all = append(all, t.rule(chain, slices.Concat(match, load, []*nl.RtAttr{nfLookup(set.name), nfVerdict(nfDrop, "")})...))
+		t.set(nftables.Set{Name: set, KeyType: key}, elements)
+		t.rule(chain, slices.Concat(match, load, []expr.Any{nfLookup(set), nfDrop()})...)
 	}
-	const typeBits = 6
-	address := nfPayload(networkHeader, offset, size)
-	port := nfExpression("payload", nfUint32(unix.NFTA_PAYLOAD_DREG, portRegister), nfUint32(unix.NFTA_PAYLOAD_BASE, transportHeader),
-		nfUint32(unix.NFTA_PAYLOAD_OFFSET, 0), nfUint32(unix.NFTA_PAYLOAD_LEN, 2))
-	add(nfSet{name: name, keyType: addressType<<typeBits | nfService, keyLen: size + 4}, onePort, address, port)
-	add(nfSet{name: name + "_any_port", keyType: addressType, keyLen: size}, anyPort, address)
-	return all
+	address := nfPayload(networkHeader, offset, addressType.Bytes)
+	add(name, nftables.MustConcatSetType(addressType, nftables.TypeInetService), onePort, address, nfPort(0, portRegister))
+	add(name+"_any_port", addressType, anyPort, address)
 }

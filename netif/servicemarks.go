@@ -7,7 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink/nl"
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,7 +26,7 @@ type ServiceMark struct {
 // Like IPVS services, the tables outlive a crash, so connections continue. Close removes them, and
 // the first Set of the next process replaces them.
 type ServiceMarks struct {
-	conn   *nfConn
+	conn   *nftConn
 	tables Tables
 	marks  []ServiceMark
 	exists [2]bool
@@ -47,7 +48,7 @@ const (
 
 // NewServiceMarks opens the socket and changes nothing.
 func NewServiceMarks(tables Tables) (*ServiceMarks, error) {
-	c, err := dialNetfilter()
+	c, err := dialNFTables()
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +62,8 @@ func (s *ServiceMarks) Set(marks []ServiceMark) error {
 	if slices.Equal(marks, s.marks) {
 		return nil
 	}
-	all, exists := s.messages(marks)
-	switch err := s.conn.commit(all); {
+	exists := s.replace(marks)
+	switch err := s.conn.commit(); {
 	case errors.Is(err, unix.EEXIST) || errors.Is(err, unix.ENOTEMPTY):
 		return fmt.Errorf("nftables table %s: %w; check for overlapping services in a virtual_server_group", s.tables.Name, err)
 	case err != nil:
@@ -101,7 +102,7 @@ func (s *ServiceMarks) Restore() (restored bool, err error) {
 
 func (s *ServiceMarks) print(family int) (p markPrint, err error) {
 	t := &nfTable{family: markFamilies[family], name: s.tables.Name}
-	err = s.conn.read(t.message(unix.NFT_MSG_GETTABLE, 0), func(typ uint16, v []byte) {
+	err = s.conn.read(t.query(unix.NFT_MSG_GETTABLE), func(typ uint16, v []byte) {
 		if typ == nftaTableHandle && len(v) == 8 {
 			p.table = binary.BigEndian.Uint64(v)
 		}
@@ -109,7 +110,7 @@ func (s *ServiceMarks) print(family int) (p markPrint, err error) {
 	if err != nil {
 		return p, err
 	}
-	return p, s.conn.read(t.message(unix.NFT_MSG_GETCHAIN, 0, nfString(unix.NFTA_CHAIN_NAME, markChain)), func(typ uint16, v []byte) {
+	return p, s.conn.read(t.query(unix.NFT_MSG_GETCHAIN, nfString(unix.NFTA_CHAIN_NAME, markChain)), func(typ uint16, v []byte) {
 		if typ == unix.NFTA_CHAIN_USE && len(v) == 4 {
 			p.rules = binary.BigEndian.Uint32(v)
 		}
@@ -129,44 +130,44 @@ func (s *ServiceMarks) Leave() error { return s.conn.close() }
 // RemoveServiceMarks removes what a dead process left.
 func RemoveServiceMarks(name string) error { return RemoveTables(name) }
 
-func (s *ServiceMarks) messages(marks []ServiceMark) (all []*nl.NetlinkRequest, exists [2]bool) {
+// replace adds the new tables to the transaction, and returns which families then have one.
+func (s *ServiceMarks) replace(marks []ServiceMark) (exists [2]bool) {
 	for i, family := range markFamilies {
-		t := &nfTable{family: family, name: s.tables.Name}
+		t := &nfTable{conn: s.conn, family: family, name: s.tables.Name}
 		own := slices.DeleteFunc(slices.Clone(marks), func(m ServiceMark) bool { return m.First.Is4() != (family == unix.NFPROTO_IPV4) })
 		if len(own) == 0 && !s.exists[i] && len(marks) == 0 {
 			continue
 		}
-		if !s.exists[i] {
-			all = append(all, t.add()) // removing a table that is not there would fail
-		}
-		all = append(all, t.remove())
+		t.remove()
 		if len(own) > 0 {
 			exists[i] = true
-			all = append(all, s.build(t, own)...)
+			s.build(t, own)
 		}
 	}
-	return all, exists
+	return exists
 }
 
 var protocolNames = map[uint8]string{unix.IPPROTO_TCP: "tcp", unix.IPPROTO_UDP: "udp", unix.IPPROTO_SCTP: "sctp"}
 
-func (s *ServiceMarks) build(t *nfTable, marks []ServiceMark) []*nl.NetlinkRequest {
-	all := []*nl.NetlinkRequest{t.add(), t.chain(markChain, &nfHook{unix.NF_INET_LOCAL_IN, s.tables.Priority})}
+func (s *ServiceMarks) build(t *nfTable, marks []ServiceMark) {
+	t.add()
+	t.baseChain(markChain, nftables.ChainHookInput, s.tables.Priority)
 	for _, protocol := range []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP} {
 		name := protocolNames[protocol] + "_map"
-		var list []nfElement
+		var list []nftables.SetElement
 		for _, m := range marks {
 			if m.Protocol == protocol {
-				list = append(list, nfElement{markKey(m.First, m.Port), markKey(m.Last, m.Port), binary.NativeEndian.AppendUint32(nil, m.Mark)})
+				list = append(list, nftables.SetElement{
+					Key: markKey(m.First, m.Port), KeyEnd: markKey(m.Last, m.Port), Val: binary.NativeEndian.AppendUint32(nil, m.Mark),
+				})
 			}
 		}
 		if list == nil {
 			continue
 		}
-		all = append(append(all, t.set(s.markMap(t.family, name))), t.elements(unix.NFT_MSG_NEWSETELEM, name, list)...)
-		all = append(all, t.rule(markChain, markRule(t.family, protocol, name)...))
+		t.set(s.markMap(t.family, name), list)
+		t.rule(markChain, markRule(t.family, protocol, name)...)
 	}
-	return all
 }
 
 // markKey is an address and a port, each filled up to four bytes.
@@ -175,33 +176,28 @@ func markKey(a netip.Addr, port uint16) []byte {
 }
 
 // markMap is `type ipv4_addr . inet_service : mark; flags interval`.
-func (s *ServiceMarks) markMap(family uint8, name string) nfSet {
-	address, size := uint32(nfIPv4), uint32(4)
+func (s *ServiceMarks) markMap(family uint8, name string) nftables.Set {
+	address := nftables.TypeIPAddr
 	if family == unix.NFPROTO_IPV6 {
-		address, size = nfIPv6, 16
+		address = nftables.TypeIP6Addr
 	}
-	const typeBits = 6
-	return nfSet{
-		name: name, keyType: address<<typeBits | nfService, keyLen: size + 4, dataType: nfMark, dataLen: 4,
-		flags: unix.NFT_SET_INTERVAL | unix.NFT_SET_MAP | nftSetConcat, fields: []uint32{size, 2}, counts: s.tables.Counters,
+	return nftables.Set{
+		Name: name, KeyType: nftables.MustConcatSetType(address, nftables.TypeInetService), Concatenation: true, Interval: true,
+		IsMap: true, DataType: nftables.TypeMark, Counter: s.tables.Counters,
 	}
 }
 
 // markRule is `meta mark set ip daddr . tcp dport map @tcp_map counter return`.
-func markRule(family, protocol uint8, name string) []*nl.RtAttr {
-	const network, transport = 1, 2 // NFT_PAYLOAD_*_HEADER
-	offset, size, port := uint32(16), uint32(4), uint32(unix.NFT_REG32_01)
+func markRule(family, protocol uint8, name string) []expr.Any {
+	offset, size, portRegister := uint32(16), uint32(4), uint32(unix.NFT_REG32_01)
 	if family == unix.NFPROTO_IPV6 {
-		offset, size, port = 24, 16, reg2
+		offset, size, portRegister = 24, 16, reg2
 	}
-	return []*nl.RtAttr{
-		nfMeta(unix.NFT_META_L4PROTO, reg1), nfEqual([]byte{protocol}),
-		nfPayload(network, offset, size),
-		nfExpression("payload", nfUint32(unix.NFTA_PAYLOAD_DREG, port), nfUint32(unix.NFTA_PAYLOAD_BASE, transport),
-			nfUint32(unix.NFTA_PAYLOAD_OFFSET, 2), nfUint32(unix.NFTA_PAYLOAD_LEN, 2)),
-		nfExpression("lookup", nfString(unix.NFTA_LOOKUP_SET, name), nfUint32(unix.NFTA_LOOKUP_SREG, reg1), nfUint32(unix.NFTA_LOOKUP_DREG, reg1)),
-		nfExpression("meta", nfUint32(unix.NFTA_META_KEY, unix.NFT_META_MARK), nfUint32(unix.NFTA_META_SREG, reg1)),
-		nfExpression("counter"),
-		nfVerdict(unix.NFT_RETURN, ""),
+	return []expr.Any{
+		nfMeta(expr.MetaKeyL4PROTO, reg1), nfEqual([]byte{protocol}),
+		nfPayload(networkHeader, offset, size), nfPort(2, portRegister), nfMap(name, reg1),
+		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg1},
+		&expr.Counter{},
+		&expr.Verdict{Kind: expr.VerdictReturn},
 	}
 }
