@@ -7,14 +7,13 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 // pack packs the configuration for a plan or a push, unless bytes of it would be lost.
 func (w *pushInput) pack(ctx context.Context, c *client.Client) ([]byte, error) {
-	if inforce.NotUTF8(w.text) == "" && len(w.mayBeAltered()) == 0 {
+	if versions.NotUTF8(w.text) == "" && len(w.mayBeAltered()) == 0 {
 		return versions.Pack(w.text)
 	}
 	s, err := c.Status(ctx)
@@ -31,7 +30,7 @@ func (w *pushInput) pack(ctx context.Context, c *client.Client) ([]byte, error) 
 // capability 16, or such a member may have sent its own file with bytes replaced.
 func (w *pushInput) refuseAlteredBytes(s *status.Status) error {
 	altered := w.mayBeAltered()
-	file := inforce.NotUTF8(w.text)
+	file := versions.NotUTF8(w.text)
 	for _, m := range s.Members {
 		switch {
 		case versions.KeepsBytes(m.Capability):

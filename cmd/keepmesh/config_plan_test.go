@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 func TestPlanWarnsOfEachLoss(t *testing.T) {
-	losses := effects.Effects{Unchecked: []string{"A"}, Unfenced: []string{"B"}, Vanish: []string{"C"}}
+	losses := versions.Effects{Unchecked: []string{"A"}, Unfenced: []string{"B"}, Vanish: []string{"C"}}
 	var out strings.Builder
 	printEffects(&out, &client.ConfigAnswer{Checks: []client.ConfigCheck{{Node: "lb2", Effects: losses}, {Node: "lb1", Effects: losses}}})
 	for _, want := range []string{
@@ -24,7 +24,7 @@ func TestPlanWarnsOfEachLoss(t *testing.T) {
 }
 
 func TestPreviewWarnsOfLostProtection(t *testing.T) {
-	losses := effects.Effects{Unchecked: []string{"A"}, Unfenced: []string{"B"}}
+	losses := versions.Effects{Unchecked: []string{"A"}, Unfenced: []string{"B"}}
 	var out strings.Builder
 	writePreview(&out, &client.ConfigPreview{Kind: client.SwitchRelease, Checks: []client.ConfigCheck{{Node: "lb1", Effects: losses}}})
 	for _, want := range []string{"WARNING: A will have no check on lb1,", "WARNING: B will no longer be fenced on lb1,"} {

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 func TestPlanInALogHasArgumentsOnlyOnRequest(t *testing.T) {
@@ -21,7 +22,7 @@ func TestPlanInALogHasArgumentsOnlyOnRequest(t *testing.T) {
 	for secrets, want := range map[bool]string{true: "-pxanadu2", false: `script "/bin/true ..." (hidden arguments changed)`} {
 		nodes := []client.ConfigCheck{
 			{Node: "lb1", Effects: effects.Between(load("xanadu1"), load("xanadu2"), false)},
-			{Node: "older", Effects: effects.Effects{Changes: []string{`+ vrrp_script own: script "/bin/true xanadu3"`}}},
+			{Node: "older", Effects: versions.Effects{Changes: []string{`+ vrrp_script own: script "/bin/true xanadu3"`}}},
 		}
 		var out strings.Builder
 		hideArguments(&out, nodes, secrets)
@@ -33,7 +34,7 @@ func TestPlanInALogHasArgumentsOnlyOnRequest(t *testing.T) {
 }
 
 func TestPlanInJSONHasArgumentsOnlyOnRequest(t *testing.T) {
-	change := effects.Effects{Changes: []string{`+ script "/bin/true xanadu"`}, Redacted: map[int]string{0: `+ script "/bin/true ..."`}}
+	change := versions.Effects{Changes: []string{`+ script "/bin/true xanadu"`}, Redacted: map[int]string{0: `+ script "/bin/true ..."`}}
 	runDir := fakeDaemon(t, func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(client.ConfigAnswer{Checks: []client.ConfigCheck{{Node: "lb1", Effects: change}}})
 	})

@@ -12,9 +12,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/effects"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -24,9 +21,9 @@ type Configs struct {
 	versions.Head
 	// Node is the queried node, Runs the version that it runs, and OwnFile the file that it was
 	// started with.
-	Node    string       `json:"node"`
-	Runs    inforce.Mark `json:"runs"`
-	OwnFile string       `json:"own_file"`
+	Node    string        `json:"node"`
+	Runs    versions.Mark `json:"runs"`
+	OwnFile string        `json:"own_file"`
 	// OwnEdited means that OwnFile has changed since the version in Runs arrived. OwnOutdated means
 	// that it differs from that version in other ways, so pushing it would undo changes.
 	OwnEdited   bool `json:"own_edited,omitempty"`
@@ -57,11 +54,11 @@ func (c *Configs) IDOf(member string) string { return cmp.Or(c.IDs[member], memb
 
 // ConfigReport is one node's progress in a push.
 type ConfigReport struct {
-	Node     string       `json:"node"`
-	Runs     inforce.Mark `json:"runs"`
-	OnTrial  bool         `json:"on_trial"`       // it runs the version of the push
-	Back     string       `json:"back,omitempty"` // why it rolled back
-	Detached bool         `json:"detached,omitempty"`
+	Node     string        `json:"node"`
+	Runs     versions.Mark `json:"runs"`
+	OnTrial  bool          `json:"on_trial"`       // it runs the version of the push
+	Back     string        `json:"back,omitempty"` // why it rolled back
+	Detached bool          `json:"detached,omitempty"`
 	// NotVoting says why the node is not ready for leases yet.
 	NotVoting string `json:"not_voting,omitempty"`
 	// ConfirmMS is the time left to confirm the version.
@@ -95,7 +92,7 @@ func (c *Configs) ConfirmLeft() time.Duration {
 }
 
 // ConfigInstance is an instance in a report.
-type ConfigInstance rollout.Instance
+type ConfigInstance versions.Instance
 
 // ConfigCheck is the result of validating a configuration on one node.
 type ConfigCheck struct {
@@ -107,7 +104,7 @@ type ConfigCheck struct {
 	// Problems include file and line. Those with Refuses set are new in this configuration.
 	Problems []ConfigProblem `json:"problems,omitempty"`
 	// Effects are what the configuration would change on the node.
-	Effects effects.Effects `json:"effects"`
+	Effects versions.Effects `json:"effects"`
 	// Warnings say how it would harm the node's clients, as by removing a busy real server.
 	Warnings []string `json:"warnings,omitempty"`
 	// Outsiders are the foreign routers that share its instances.
@@ -190,7 +187,7 @@ type ConfigAnswer struct {
 	Steps   [][]string    `json:"steps,omitempty"`
 	Checks  []ConfigCheck `json:"checks,omitempty"`
 	// Moves are the addresses that are expected to get another holder, during the push or after it.
-	Moves []effects.Move `json:"moves,omitempty"`
+	Moves []versions.Move `json:"moves,omitempty"`
 	// Same means that this configuration is active already.
 	Same bool `json:"same,omitempty"`
 	// Shared means that ID is another request's push of the same configuration.
@@ -198,7 +195,7 @@ type ConfigAnswer struct {
 	// Away lists the unreachable members, which get the version when they return.
 	Away []string `json:"away,omitempty"`
 	// Losses, in a plan, would refuse the push without Options.AllowLoss.
-	Losses effects.Losses `json:"losses,omitzero"`
+	Losses versions.Losses `json:"losses,omitzero"`
 	// Unprobed counts the new addresses that no node has probed, in a rollback or on a link that is down.
 	Unprobed int `json:"unprobed,omitempty"`
 	// Vacancies are the addresses that have no holder before the push, which therefore cannot judge them.
@@ -256,7 +253,7 @@ func (c *Client) Configs(ctx context.Context) (Configs, error) {
 
 // ConfigText returns the files of one version of the cluster's configuration.
 func (c *Client) ConfigText(ctx context.Context, version uint64) (*config.Bundle, error) {
-	b, err := get[inforce.Bundle](ctx, c.exact(), "/v1/config/text", url.Values{"version": {strconv.FormatUint(version, 10)}})
+	b, err := get[versions.Bundle](ctx, c.exact(), "/v1/config/text", url.Values{"version": {strconv.FormatUint(version, 10)}})
 	if err != nil {
 		return nil, err
 	}

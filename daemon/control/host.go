@@ -10,10 +10,10 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/facts"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -40,7 +40,7 @@ func (h hostAdapter) Event(code reasoncode.Code, instance, text string) {
 	h.p.event(code, instance, text)
 }
 
-func (h hostAdapter) ActiveConfig() inforce.Mark { return h.p.active.Load().Mark }
+func (h hostAdapter) ActiveConfig() versions.Mark { return h.p.active.Load().Mark }
 
 func (h hostAdapter) Alarm(name string, a *status.Alarm) {
 	if a == nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/fencedefault"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 // rehearsalTime is how long voters have to answer a ping. The vrrp process needs half a second to call one unreachable.
@@ -37,8 +36,8 @@ func (p *process) pingVoters(ctx context.Context, m *cluster.Member, out *fenced
 	}
 	for _, v := range namedVoters(m.Raft().Status().Servers, &view, snap.Rehearsed) {
 		switch v.State {
-		case lease.Voting:
-		case lease.Unreachable, lease.Unconfirmed:
+		case ipc.VoterVoting:
+		case ipc.VoterUnreachable, ipc.VoterUnconfirmed:
 			out.Unanswered = append(out.Unanswered, v.Node)
 		default:
 			out.NotReady = v.Node + " does not vote yet"

@@ -12,42 +12,16 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
-
-// Effects is what a configuration change does on one node.
-type Effects struct {
-	// from config.Diff; secrets are masked unless requested
-	Changes []string `json:"changes,omitempty"`
-	// Redacted has another text for each of Changes, by index, whose arguments may contain a secret.
-	Redacted map[int]string `json:"redacted,omitzero"`
-	// Appear, Vanish and Move are virtual addresses with their instances.
-	Appear  []string `json:"appear,omitempty"`
-	Vanish  []string `json:"vanish,omitempty"`
-	Move    []string `json:"move,omitempty"`
-	Restart []string `json:"restart,omitempty"` // instances that restart, each with the cause
-	// Unfenced and Unchecked are the addresses that stay, but lose fencing_policy quorum or their last check.
-	// Between leaves Unfenced to its caller, because the policy also depends on the cluster.
-	Unfenced  []string `json:"unfenced,omitempty"`
-	Unchecked []string `json:"unchecked,omitempty"`
-	// Pools lists the changes to pools, which alter priorities and so may move addresses.
-	Pools []string `json:"pools,omitempty"`
-	// health checks and scripts that are added, removed or changed
-	Checks []string `json:"checks,omitempty"`
-	// Strange lists the instances whose old and new adverts are incompatible, so that all nodes
-	// must switch at the same moment.
-	Strange []string `json:"strange,omitempty"`
-	// Peers has the old family and VRID of each of those, as in "4/51", for finding foreign routers
-	// that would be affected.
-	Peers []string `json:"peers,omitempty"`
-}
 
 // location is the instance and interface of an address, and its prefix as written.
 type location struct{ instance, dev, text string }
 
 // Between compares the active configuration with the next one, both as one node reads them.
 // Passwords and keys are masked unless secrets is set.
-func Between(old, next *config.Config, secrets bool) Effects {
-	e := Effects{Redacted: map[int]string{}}
+func Between(old, next *config.Config, secrets bool) versions.Effects {
+	e := versions.Effects{Redacted: map[int]string{}}
 	for n, c := range config.Diff(old, next) {
 		if !secrets {
 			c = Hidden(c)
@@ -60,7 +34,7 @@ func Between(old, next *config.Config, secrets bool) Effects {
 			e.Checks = append(e.Checks, about)
 		}
 	}
-	e.addresses(locations(old), locations(next))
+	compareAddresses(&e, locations(old), locations(next))
 	e.Unchecked = Losing(next, checked(old), checked(next))
 	before := map[string]*config.Instance{}
 	for _, i := range old.Instances {
@@ -94,7 +68,7 @@ func redactedLine(c config.Change) string {
 	return c.String() + " (hidden arguments changed)"
 }
 
-func (e *Effects) addresses(old, next map[netip.Addr]location) {
+func compareAddresses(e *versions.Effects, old, next map[netip.Addr]location) {
 	for at, h := range next {
 		switch was, there := old[at]; {
 		case !there:

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 func read(t *testing.T, text string) *config.Config {
@@ -50,23 +51,23 @@ func TestEffectsOfAChange(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		old, new string // what is replaced
-		want     Effects
+		want     versions.Effects
 	}{
-		{"nothing", "", "", Effects{}},
-		{"layout", "    interval 2\n", "    interval  2 # seconds\n", Effects{}},
-		{"an additional address", "        10.0.0.3/24\n", "        10.0.0.3/24\n        10.0.0.4/24\n", Effects{
+		{"nothing", "", "", versions.Effects{}},
+		{"layout", "    interval 2\n", "    interval  2 # seconds\n", versions.Effects{}},
+		{"an additional address", "        10.0.0.3/24\n", "        10.0.0.3/24\n        10.0.0.4/24\n", versions.Effects{
 			Changes: []string{"+ vrrp_instance VI_b: virtual_ipaddress 10.0.0.4/24"}, Appear: []string{"10.0.0.4/24 (VI_b)"}}},
 		{"an address changes its instance", "        10.0.0.2/24\n    }\n}\nvrrp_instance VI_b {\n    interface eth0\n    virtual_router_id 11\n    priority 100\n    virtual_ipaddress {\n",
-			"    }\n}\nvrrp_instance VI_b {\n    interface eth0\n    virtual_router_id 11\n    priority 100\n    virtual_ipaddress {\n        10.0.0.2/24\n", Effects{
+			"    }\n}\nvrrp_instance VI_b {\n    interface eth0\n    virtual_router_id 11\n    priority 100\n    virtual_ipaddress {\n        10.0.0.2/24\n", versions.Effects{
 				Changes: []string{"- vrrp_instance VI_a: virtual_ipaddress 10.0.0.2/24", "+ vrrp_instance VI_b: virtual_ipaddress 10.0.0.2/24"},
 				Move:    []string{"10.0.0.2/24 (VI_a on eth0 -> VI_b on eth0)"}}},
-		{"another password", "rosebud1", "xanadu77", Effects{
+		{"another password", "rosebud1", "xanadu77", versions.Effects{
 			Changes: []string{"~ vrrp_instance VI_a > authentication: auth_pass ******** -> ********"},
 			Strange: []string{"VI_a (authentication)"}, Peers: []string{"4/10"}}},
-		{"another VRID", "virtual_router_id 11", "virtual_router_id 12", Effects{
+		{"another VRID", "virtual_router_id 11", "virtual_router_id 12", versions.Effects{
 			Changes: []string{"~ vrrp_instance VI_b: virtual_router_id 11 -> 12"},
 			Restart: []string{"VI_b (virtual_router_id 11 -> 12)"}, Strange: []string{"VI_b (virtual_router_id 11 -> 12)"}, Peers: []string{"4/11"}}},
-		{"a check", "interval 2", "interval 3", Effects{
+		{"a check", "interval 2", "interval 3", versions.Effects{
 			Changes: []string{"~ vrrp_script chk: interval 2 -> 3", "~ vrrp_script chk: timeout 2 -> 3"}, Checks: []string{"vrrp_script chk"}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

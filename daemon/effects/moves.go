@@ -2,64 +2,14 @@ package effects
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
-
-// Move is a change of holder that a push is expected to cause.
-type Move struct {
-	Instance  string       `json:"instance"` // its name before the push
-	Addresses []netip.Addr `json:"addresses"`
-	From      string       `json:"from"`         // the holder
-	To        string       `json:"to,omitempty"` // the expected successor; empty if the pool or VRRP will choose, and the address may then stay
-	Reason    MoveReason   `json:"reason"`
-}
-
-// MoveReason says why a push moves an address.
-type MoveReason string
-
-// The reasons. MoveOrder and MoveCanary apply to the rollout, and the others to its result.
-const (
-	MovePriority  MoveReason = "priority"  // another node preempts the holder
-	MoveRemoved   MoveReason = "removed"   // the holder loses the address, and other nodes keep it
-	MoveRegrouped MoveReason = "regrouped" // it joins an instance or sync group that another node holds
-	MovePool      MoveReason = "pool"      // its pool has to be evened
-	MoveOrder     MoveReason = "order"     // another node takes it while the nodes run different versions
-	MoveCanary    MoveReason = "canary"    // the canary hands it over before it tries the version
-)
-
-// String describes the move in a sentence.
-func (m *Move) String() string {
-	addresses := make([]string, len(m.Addresses))
-	for n, a := range m.Addresses {
-		addresses[n] = a.String()
-	}
-	subject := fmt.Sprintf("%s (%s)", m.Instance, abridged(addresses, ", "))
-	moves := fmt.Sprintf("%s moves from %s to %s", subject, m.From, cmp.Or(m.To, "another node"))
-	switch m.Reason {
-	case MovePriority:
-		return moves + ", which has the higher priority"
-	case MoveRemoved:
-		return moves + ", because it is removed from " + m.From
-	case MoveRegrouped:
-		if m.To == "" {
-			return fmt.Sprintf("%s may move from %s, because its sync group has several holders, and any of them may get all of it", subject, m.From)
-		}
-		return moves + ", which holds the instance or sync group that it joins"
-	case MovePool:
-		return fmt.Sprintf("%s may move from %s to another node, to even its pool", subject, m.From)
-	case MoveOrder:
-		return moves + " while the nodes run different versions; --now switches all nodes at once"
-	case MoveCanary:
-		return moves + " while " + m.From + " tries its new static addresses, routes or rules; --now skips the canary"
-	}
-	return moves
-}
 
 // State is the state of an instance on a node before a push.
 type State struct {
@@ -208,44 +158,44 @@ func (x *heldAddress) goesTo(node string) bool {
 
 // Moves returns the moves of a rollout whose nodes switch in these steps. With handOver, the node of
 // the first step gives up its addresses beforehand.
-func (f *Forecast) Moves(steps [][]string, handOver bool) []Move {
-	var out []Move
+func (f *Forecast) Moves(steps [][]string, handOver bool) []versions.Move {
+	var out []versions.Move
 	type key struct {
 		instance, from, to string
-		reason             MoveReason
+		reason             versions.MoveReason
 	}
 	index := map[key]int{}
 	uneven := f.unevenPools()
 	for n := range f.held {
 		x := &f.held[n]
-		add := func(reason MoveReason, to string) {
+		add := func(reason versions.MoveReason, to string) {
 			k := key{x.holder.now.Name, x.holder.of.Name, to, reason}
 			if _, known := index[k]; !known {
 				index[k] = len(out)
-				out = append(out, Move{Instance: k.instance, From: k.from, To: to, Reason: reason})
+				out = append(out, versions.Move{Instance: k.instance, From: k.from, To: to, Reason: reason})
 			}
 			out[index[k]].Addresses = append(out[index[k]].Addresses, x.address)
 		}
 		if handOver && slices.Contains(steps[0], x.holder.of.Name) && len(x.all) > 1 {
-			add(MoveCanary, "")
+			add(versions.MoveCanary, "")
 		}
 		last, detour := x.follow(steps)
 		if detour != nil {
-			add(MoveOrder, detour.of.Name)
+			add(versions.MoveOrder, detour.of.Name)
 		}
 		switch {
 		case last == nil: // no node has the address any more
 		case x.isRaced:
-			add(MoveRegrouped, "")
+			add(versions.MoveRegrouped, "")
 		case last == x.holder && uneven[last.next.Pool]:
-			add(MovePool, "")
+			add(versions.MovePool, "")
 		case last == x.holder:
 		case x.holder.next == nil:
-			add(MoveRemoved, last.of.Name)
+			add(versions.MoveRemoved, last.of.Name)
 		case last == x.joins:
-			add(MoveRegrouped, last.of.Name)
+			add(versions.MoveRegrouped, last.of.Name)
 		default:
-			add(MovePriority, last.of.Name)
+			add(versions.MovePriority, last.of.Name)
 		}
 	}
 	return out

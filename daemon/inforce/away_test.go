@@ -3,6 +3,8 @@ package inforce
 import (
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 func TestNodeIsAwayUntilItRunsTheActiveVersion(t *testing.T) {
@@ -69,7 +71,7 @@ func TestMajorityCanBeElsewhere(t *testing.T) {
 func TestDetachedNodeThatMissedAPushIsOutdated(t *testing.T) {
 	for _, missed := range []bool{false, true} {
 		j := Journal{Version: 1, Cluster: "c", Revision: 1, Detached: &Detached{}}
-		a := Agreed{Cluster: "c", Revision: 2, Kept: 2, Whole: true, Missed: missed}
+		a := versions.Agreed{Cluster: "c", Revision: 2, Kept: 2, Whole: true, Missed: missed}
 		j.Agree(a, time.Time{})
 		if (j.Alone != "") != missed || j.IsCurrent(a, 2) == missed {
 			t.Errorf("missed %v: %+v, current %v", missed, j, j.IsCurrent(a, 2))

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 // A disk may fill up while a version is on trial, so a rollback must not need a new block.
@@ -141,7 +143,7 @@ func TestFallbackUsesOnlyVersionsThatWereActive(t *testing.T) {
 		}
 		save(6)
 		try(t, d, 6, at(0).In(time.Minute))
-		kept := Agreed{Cluster: "c", Revision: 1, Kept: 6}
+		kept := versions.Agreed{Cluster: "c", Revision: 1, Kept: 6}
 		if err := d.Update(func(j *Journal) error { j.Agree(kept, at(0).Wall); return nil }); err != nil {
 			t.Fatal(err)
 		}

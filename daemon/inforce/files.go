@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/safepath"
 )
@@ -48,7 +49,7 @@ type about struct {
 	Dir   string   `json:"dir,omitempty"`
 	Files []string `json:"files"`
 	// Exact repeats the names, without the texts, if one of them is not UTF-8.
-	Exact *Bundle `json:"exact,omitempty"`
+	Exact *versions.Bundle `json:"exact,omitempty"`
 }
 
 // aboutOf returns the metadata of a configuration.
@@ -59,8 +60,8 @@ func aboutOf(b *config.Bundle) about {
 		a.Files = append(a.Files, f.Path)
 		names.Files = append(names.Files, config.BundleFile{Path: f.Path})
 	}
-	if NotUTF8(names) != "" || !utf8.ValidString(b.Dir) {
-		a.Exact = new(Pack(names))
+	if versions.NotUTF8(names) != "" || !utf8.ValidString(b.Dir) {
+		a.Exact = new(versions.BundleOf(names))
 	}
 	return a
 }
@@ -300,14 +301,14 @@ func (d Disk) copyOf(n uint64) string {
 }
 
 type copied struct {
-	Hash   string  `json:"hash"`
-	Bundle *Bundle `json:"bundle"`
+	Hash   string           `json:"hash"`
+	Bundle *versions.Bundle `json:"bundle"`
 }
 
 func (d Disk) saveCopy(n uint64, b *config.Bundle) error {
 	var text bytes.Buffer
 	z := gzip.NewWriter(&text)
-	if err := json.NewEncoder(z).Encode(&copied{Hash(b), new(Pack(b))}); err != nil {
+	if err := json.NewEncoder(z).Encode(&copied{Hash(b), new(versions.BundleOf(b))}); err != nil {
 		return err
 	}
 	if err := z.Close(); err != nil {

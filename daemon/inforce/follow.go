@@ -7,21 +7,8 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
-
-// Agreed is the cluster's decision about the configuration, as one node reads it in the log.
-type Agreed struct {
-	Cluster  string `json:"Cluster"` // the cluster ID; revisions of different clusters are unrelated
-	Revision uint64 `json:"Revision"`
-	Kept     uint64 `json:"Kept"` // the version that every node must run
-	Push     string `json:"Push"` // ID of the running push; empty if none
-	Undoing  bool   `json:"Undoing"`
-	Without  bool   `json:"Without"` // this node was skipped for Kept
-	Never    bool   `json:"Never"`   // no push has ever succeeded, so Kept is only the default
-	// this node was down when the last push began, so its configuration was not checked
-	Missed bool `json:"-"`
-	Whole  bool `json:"-"` // a majority has confirmed that there is nothing newer
-}
 
 // Try puts a version on trial. It rejects a push that this node has rolled back or was told to roll
 // back, however late the request arrives.
@@ -68,7 +55,7 @@ func (j *Journal) Undo(push, why string, alone bool, at time.Time) bool {
 
 // Agree applies the cluster's decision. It reports whether another configuration must become
 // active, or the current one is no longer in doubt.
-func (j *Journal) Agree(a Agreed, at time.Time) bool {
+func (j *Journal) Agree(a versions.Agreed, at time.Time) bool {
 	isNews := a.Cluster != j.Cluster || a.Revision > j.Revision
 	changed := j.agree(a, at)
 	// The configuration of a detached or skipped node was checked against what was known at that
@@ -84,7 +71,7 @@ func (j *Journal) Agree(a Agreed, at time.Time) bool {
 
 // agree ignores revisions that are older than the journal, since a starting node replays its own
 // log first.
-func (j *Journal) agree(a Agreed, at time.Time) bool {
+func (j *Journal) agree(a versions.Agreed, at time.Time) bool {
 	if a.Cluster == j.Cluster && a.Revision <= j.Revision {
 		return false
 	}
@@ -143,7 +130,7 @@ const (
 
 // Course decides what a node that runs a version must do. It abandons a trial at once, but switches
 // to another version only after it has read the whole log.
-func (j *Journal) Course(a Agreed, runs uint64) Course {
+func (j *Journal) Course(a versions.Agreed, runs uint64) Course {
 	switch {
 	case !j.Follows(a) && !j.StandsIn(a, runs):
 		return Stay
@@ -155,12 +142,12 @@ func (j *Journal) Course(a Agreed, runs uint64) Course {
 
 // StandsIn reports whether the node runs a fallback, because the agreed version was damaged on its
 // disk at startup.
-func (j *Journal) StandsIn(a Agreed, runs uint64) bool {
+func (j *Journal) StandsIn(a versions.Agreed, runs uint64) bool {
 	return a.Kept > 0 && j.Version == a.Kept && j.Trial == nil && j.Detached == nil && runs != a.Kept
 }
 
 // Follows reports whether Agree would change anything.
-func (j *Journal) Follows(a Agreed) bool {
+func (j *Journal) Follows(a versions.Agreed) bool {
 	next := *j
 	if j.Trial != nil {
 		next.Trial = new(*j.Trial)
@@ -193,7 +180,7 @@ func (j *Journal) Release() {
 
 // IsCurrent reports whether the node runs the active version and knows of any running trial. A
 // detached or skipped node is current if its configuration was checked against that version.
-func (j *Journal) IsCurrent(a Agreed, runs uint64) bool {
+func (j *Journal) IsCurrent(a versions.Agreed, runs uint64) bool {
 	a.Whole = true
 	return (a.Push == "" || j.Trial != nil || !a.Missed) && j.Course(a, runs) == Stay && (j.Alone == "" || j.Detached == nil && !a.Without)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 func bundle(text string) *config.Bundle {
@@ -225,7 +226,7 @@ func TestTidyLeavesWhatIsNeeded(t *testing.T) {
 // The first push in a newly formed cluster does not bring back the nodes' own files, which are older
 // than the version that they run.
 func TestNewClusterKeepsTheActiveVersion(t *testing.T) {
-	for _, end := range []Agreed{{Push: "p"}, {Push: "p", Undoing: true}, {}} {
+	for _, end := range []versions.Agreed{{Push: "p"}, {Push: "p", Undoing: true}, {}} {
 		end.Cluster, end.Revision, end.Never = "new", 9, true
 		for name, j := range map[string]Journal{
 			"before the trial": {Version: 7, Cluster: "old", Revision: 100},
@@ -241,7 +242,7 @@ func TestNewClusterKeepsTheActiveVersion(t *testing.T) {
 		}
 	}
 	j := Journal{Version: 7, Cluster: "old"}
-	if j.Agree(Agreed{Cluster: "new", Revision: 9}, time.Time{}); j.Version != 0 {
+	if j.Agree(versions.Agreed{Cluster: "new", Revision: 9}, time.Time{}); j.Version != 0 {
 		t.Errorf("released: it runs version %d", j.Version)
 	}
 }
@@ -253,19 +254,19 @@ func TestNodeReactionToTheLog(t *testing.T) {
 	detached := Journal{Version: 2, Cluster: "c", Revision: 5, Detached: &Detached{}}
 	for name, c := range map[string]struct {
 		j     Journal
-		a     Agreed
+		a     versions.Agreed
 		runs  uint64
 		whole bool
 		want  Course
 	}{
-		"nothing is new":                        {j, Agreed{Revision: 5, Kept: 2}, 2, true, Stay},
-		"another version, with more to read":    {j, Agreed{Revision: 6, Kept: 3}, 2, false, ReadOn},
-		"another version, and that is all":      {j, Agreed{Revision: 6, Kept: 3}, 2, true, Change},
-		"a push goes on":                        {trial, Agreed{Revision: 6, Kept: 2, Push: "p"}, 3, false, Change},
-		"it is rolled back, with more to read":  {trial, Agreed{Revision: 6, Kept: 2}, 3, false, Change},
-		"it is kept":                            {trial, Agreed{Revision: 6, Kept: 3}, 3, false, Change},
-		"a fallback replaces a damaged version": {j, Agreed{Revision: 5, Kept: 2}, 1, false, Change},
-		"it is detached and runs its own file":  {detached, Agreed{Revision: 5, Kept: 2}, 0, true, Stay},
+		"nothing is new":                        {j, versions.Agreed{Revision: 5, Kept: 2}, 2, true, Stay},
+		"another version, with more to read":    {j, versions.Agreed{Revision: 6, Kept: 3}, 2, false, ReadOn},
+		"another version, and that is all":      {j, versions.Agreed{Revision: 6, Kept: 3}, 2, true, Change},
+		"a push goes on":                        {trial, versions.Agreed{Revision: 6, Kept: 2, Push: "p"}, 3, false, Change},
+		"it is rolled back, with more to read":  {trial, versions.Agreed{Revision: 6, Kept: 2}, 3, false, Change},
+		"it is kept":                            {trial, versions.Agreed{Revision: 6, Kept: 3}, 3, false, Change},
+		"a fallback replaces a damaged version": {j, versions.Agreed{Revision: 5, Kept: 2}, 1, false, Change},
+		"it is detached and runs its own file":  {detached, versions.Agreed{Revision: 5, Kept: 2}, 0, true, Stay},
 	} {
 		c.a.Cluster, c.a.Whole = "c", c.whole
 		if got := c.j.Course(c.a, c.runs); got != c.want {
@@ -294,16 +295,16 @@ func TestNodeThatActsAloneIsOutdated(t *testing.T) {
 		if mark, _ := c.j.Runs(nil, nil); mark.Version != 2 || (mark.Alone != "") != c.alone {
 			t.Errorf("%s: it runs %+v", c.name, mark)
 		}
-		for _, a := range []Agreed{{Kept: 2, Revision: 5}, {Kept: 2, Revision: 5, Whole: true, Push: "q"}} {
+		for _, a := range []versions.Agreed{{Kept: 2, Revision: 5}, {Kept: 2, Revision: 5, Whole: true, Push: "q"}} {
 			a.Cluster = "c"
 			if c.j.Agree(a, time.Time{}); (c.j.Alone != "") != c.alone {
 				t.Errorf("%s: after %+v it is alone: %q", c.name, a, c.j.Alone)
 			}
 		}
-		if news := (Agreed{Cluster: "c", Kept: 2, Revision: 5}); c.alone && c.j.Course(news, 2) != ReadOn {
+		if news := (versions.Agreed{Cluster: "c", Kept: 2, Revision: 5}); c.alone && c.j.Course(news, 2) != ReadOn {
 			t.Errorf("%s: it does not query the active version", c.name)
 		}
-		changed := c.j.Agree(Agreed{Cluster: "c", Kept: 3, Revision: 6, Without: true, Whole: true}, time.Time{})
+		changed := c.j.Agree(versions.Agreed{Cluster: "c", Kept: 3, Revision: 6, Without: true, Whole: true}, time.Time{})
 		if (c.j.Alone != "") != c.stays || c.j.Version != c.kept || changed != (c.kept == 3) {
 			t.Errorf("%s: in the end %+v, changed: %v", c.name, c.j, changed)
 		}
@@ -317,7 +318,7 @@ func TestOwnFileMayBeOutdated(t *testing.T) {
 		if err := d.Update(func(now *Journal) error { *now = j; return nil }); err != nil {
 			t.Fatal(err)
 		}
-		if text, err := d.Choose("/etc/own.conf"); err != nil || text.Mark != (Mark{Alone: "x"}) {
+		if text, err := d.Choose("/etc/own.conf"); err != nil || text.Mark != (versions.Mark{Alone: "x"}) {
 			t.Errorf("%+v: %+v, %v", j, text.Mark, err)
 		}
 	}

@@ -11,17 +11,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/safepath"
 )
-
-// Mark identifies the configuration that a node runs.
-type Mark struct {
-	Version uint64 `json:"version"`         // 0 for the node's own file
-	Hash    string `json:"hash,omitempty"`  // of the version
-	Trial   string `json:"trial,omitempty"` // ID of the push, while the version is on trial
-	Alone   string `json:"alone,omitempty"` // why the other nodes may run another version; see Journal
-}
 
 // Journal is the stored record of the active configuration. The zero value is a node that runs its
 // own file.
@@ -123,7 +116,7 @@ func (j *Journal) GoBack(why string, at time.Time) *WentBack {
 type Text struct {
 	Source config.Source
 	Name   string // for messages
-	Mark   Mark
+	Mark   versions.Mark
 	// Doubt is the error of the active version, if a fallback had to be used.
 	Doubt error
 }
@@ -132,7 +125,7 @@ type Text struct {
 // damaged, the newest one in proven, the versions that were once active here, is the fallback. The
 // node's own file never is, as it may be older than any version. The second result is false if no
 // version is usable. If whole is nil, every version is taken to be intact.
-func (j *Journal) Runs(proven []uint64, whole func(version uint64) bool) (mark Mark, ok bool) {
+func (j *Journal) Runs(proven []uint64, whole func(version uint64) bool) (mark versions.Mark, ok bool) {
 	mark.Alone = j.Alone
 	if j.Version == 0 || j.Detached != nil {
 		return mark, true
@@ -151,7 +144,7 @@ func (j *Journal) Runs(proven []uint64, whole func(version uint64) bool) (mark M
 			return mark, true
 		}
 	}
-	return Mark{}, false
+	return versions.Mark{}, false
 }
 
 // Choose returns the active configuration, which is the node's own file or the pushed version on

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
@@ -56,7 +57,7 @@ func (d Disk) RecordOwnFile(version uint64, path string, id NodeID) error {
 	if c := id.load(config.File(path)); c != nil {
 		own = c.Bundle
 	}
-	text, err := json.Marshal(Pack(&own))
+	text, err := json.Marshal(versions.BundleOf(&own))
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (d Disk) RecordOwnFile(version uint64, path string, id NodeID) error {
 // originalOwnFile returns the own file as it was when a version arrived, or nil if that is unknown.
 // There is no copy yet if the version was fetched at startup, or stored before capability 7.
 func (d Disk) originalOwnFile(version uint64, path string, id NodeID, own *config.Config) *config.Config {
-	var b Bundle
+	var b versions.Bundle
 	if text, err := os.ReadFile(d.ownCopy(version)); err == nil && json.Unmarshal(text, &b) == nil {
 		return id.loadUnlessSame(b.Unpack(), own)
 	}

@@ -32,12 +32,3 @@ func (d Disk) PushedCommands(fallback config.PushedCommands) config.PushedComman
 	}
 	return p
 }
-
-// PushedTo returns the value of config.Options.PushedTo for this configuration on a node with the
-// given mesh.conf. A node's own file is never restricted.
-func (m Mark) PushedTo(mesh *config.Mesh) *config.Mesh {
-	if m.Version == 0 {
-		return nil
-	}
-	return mesh
-}

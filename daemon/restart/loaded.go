@@ -3,7 +3,7 @@ package restart
 import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/facts"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 // Loaded is every input of the active configuration besides its text. With it, the next guardian
@@ -16,15 +16,15 @@ type Loaded struct {
 
 	// Mesh is mesh.conf with the policy that the cluster has agreed on; nil without a mesh. A
 	// field that a later release adds to it is zero here, which must mean its default.
-	Mesh      *config.Mesh `json:"mesh,omitempty"`
-	OwnPolicy string       `json:"own_policy,omitempty"` // the fencing policy that mesh.conf names
-	KeyLost   bool         `json:"key_lost,omitempty"`   // the mesh has been off since startup for lack of its key
-	Mark      inforce.Mark `json:"mark"`
+	Mesh      *config.Mesh  `json:"mesh,omitempty"`
+	OwnPolicy string        `json:"own_policy,omitempty"` // the fencing policy that mesh.conf names
+	KeyLost   bool          `json:"key_lost,omitempty"`   // the mesh has been off since startup for lack of its key
+	Mark      versions.Mark `json:"mark"`
 
 	// Written is the text of the files, if an error in it has kept a part of the previous
 	// configuration active. It is nil if Daemon.Config is that text.
-	Written *inforce.Bundle `json:"written,omitempty"`
-	Known   []string        `json:"known,omitempty"` // the keys of the errors that have removed nothing
+	Written *versions.Bundle `json:"written,omitempty"`
+	Known   []string         `json:"known,omitempty"` // the keys of the errors that have removed nothing
 
 	Facts facts.Record `json:"facts,omitempty"`
 	Names facts.Record `json:"names,omitempty"` // iproute2's name files

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 
 	"github.com/keepmesh/keepmesh/checks/bfd"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -55,7 +55,7 @@ type Daemon struct {
 	NoLVS          bool   `json:"no_lvs,omitempty"`
 
 	// Config is the active configuration, which may differ from the files.
-	Config   inforce.Bundle    `json:"config"`
+	Config   versions.Bundle   `json:"config"`
 	Version  uint64            `json:"version,omitempty"`  // of a pushed configuration; 0 for the node's own
 	Errors   int               `json:"errors,omitempty"`   // how many the configuration has
 	Mistakes []ipc.ConfigError `json:"mistakes,omitempty"` // the parts of the files that are not active

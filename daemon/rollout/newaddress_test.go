@@ -3,6 +3,8 @@ package rollout
 import (
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 func TestNewAddressNeedsAHolderOnlyOnceAllNodesHaveIt(t *testing.T) {
@@ -22,7 +24,7 @@ func TestNewAddressNeedsAHolderOnlyOnceAllNodesHaveIt(t *testing.T) {
 func TestReplyForANewAddressCountsOnlyIfItWasUnused(t *testing.T) {
 	const added = "10.0.0.101"
 	for _, unused := range [][]string{nil, {added}} {
-		j := Judge{Baseline: Baseline{Unused: unused}}
+		j := Judge{Baseline: versions.Baseline{Unused: unused}}
 		found := false
 		for at := time.Duration(0); at < 10*time.Second && !found; at += time.Second {
 			holder := Seen{Node: "a", At: at, Runs: true, Instances: []Instance{{Name: "VI_1", State: "MASTER", VIPs: []string{added + "/24"}}}}

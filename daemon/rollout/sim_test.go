@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
@@ -230,7 +231,7 @@ func (s *sim) live(n *simNode) {
 		s.say("%s goes back at its deadline", n.name)
 	}
 	if !n.cut && s.rand.IntN(5) == 0 {
-		a := inforce.Agreed{Revision: s.log.revision, Kept: s.log.kept, Push: s.log.push, Undoing: s.log.phase == Undoing, Whole: true}
+		a := versions.Agreed{Revision: s.log.revision, Kept: s.log.kept, Push: s.log.push, Undoing: s.log.phase == Undoing, Whole: true}
 		if n.journal.Course(a, n.runs()) == inforce.Change && n.journal.Agree(a, time.Time{}) {
 			s.say("%s follows the log to version %d", n.name, n.journal.Version)
 		}

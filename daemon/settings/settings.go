@@ -12,7 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/core/grace"
 	"github.com/keepmesh/keepmesh/daemon/facts"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -271,10 +271,10 @@ type Control struct {
 	// NodeName replaces NodeID as soon as a configuration mentions it. The two differ after a
 	// change of node_name.
 	NodeName string
-	InForce  inforce.Mark // identifies the running configuration
-	OwnFile  string       // the keepalived.conf that this node was started with
-	Host     string       // the host name, as it was at startup
-	Names    facts.Record // iproute2's name files, as the guardian has read them
+	InForce  versions.Mark // identifies the running configuration
+	OwnFile  string        // the keepalived.conf that this node was started with
+	Host     string        // the host name, as it was at startup
+	Names    facts.Record  // iproute2's name files, as the guardian has read them
 	// Interfaces has the interface that each subnet stands for; see config.Options.Chosen.
 	Interfaces map[string]string
 

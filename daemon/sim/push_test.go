@@ -363,7 +363,7 @@ func (w *pushed) follow(m *member) {
 }
 
 // agreed returns the log's state as a member sees it.
-func (w *pushed) agreed(m *member) inforce.Agreed {
+func (w *pushed) agreed(m *member) versions.Agreed {
 	a := w.head.Agreed(m.Name, "c", w.revision)
 	if inforce.Attends(m.away.Since(), w.now) {
 		m.seen = w.head.Last
@@ -449,10 +449,10 @@ func (w *pushed) lead() {
 			}
 			nodes = append(nodes, n)
 		}
-		l.machine = rollout.New(p.Plan(nodes, 0), p.State.Phase(), p.Why, w.now)
+		l.machine = rollout.New(rollout.PlanOf(p, nodes, 0), rollout.PhaseOf(p.State), p.Why, w.now)
 		w.leader, w.led = l, w.led+1
 	}
-	w.step(rollout.Recorded{Phase: p.State.Phase(), Why: p.Why})
+	w.step(rollout.Recorded{Phase: rollout.PhaseOf(p.State), Why: p.Why})
 	for _, node := range p.Nodes {
 		if w.leader == nil || w.head.Push != p && w.head.Push == nil {
 			return
@@ -519,7 +519,7 @@ func (w *pushed) step(e rollout.Event) {
 				w.reload(m)
 			}
 		case rollout.ToWrite:
-			if w.head.Record(a.Phase, l.machine.Why(), w.time().Wall) {
+			if rollout.Record(&w.head, a.Phase, l.machine.Why(), w.time().Wall) {
 				w.revision++
 				w.ended(p, a.Phase, l.machine.Why())
 			}

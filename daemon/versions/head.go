@@ -6,9 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/daemon/rollout"
 )
 
 // Head is the replicated record of the active version, the history and the running push.
@@ -89,10 +86,10 @@ type Push struct {
 	Verifies bool `json:"verifies,omitempty"`
 	// Patience is the minimum time for which all nodes are watched at the end. A silent router that
 	// rejects the new adverts takes over within it.
-	Patience  time.Duration    `json:"patience,omitempty"`
-	Before    rollout.Baseline `json:"before,omitzero"`     // the cluster's state when the push began
-	Confirmed string           `json:"confirmed,omitempty"` // who confirmed the version
-	Deadline  time.Time        `json:"deadline,omitzero"`   // when Confirming ends
+	Patience  time.Duration `json:"patience,omitempty"`
+	Before    Baseline      `json:"before,omitzero"`     // the cluster's state when the push began
+	Confirmed string        `json:"confirmed,omitempty"` // who confirmed the version
+	Deadline  time.Time     `json:"deadline,omitzero"`   // when Confirming ends
 }
 
 // IsJudged reports whether the nodes' health decides the outcome of the push.
@@ -106,10 +103,10 @@ type Options struct {
 	Confirm time.Duration `json:"confirm,omitempty"`
 	Force   bool          `json:"force,omitempty"`
 	Skip    []string      `json:"skip,omitempty"`
-	// AllowLoss accepts effects.Losses, and SkipProbes that new addresses are not probed. Force implies both.
+	// AllowLoss accepts Losses, and SkipProbes that new addresses are not probed. Force implies both.
 	AllowLoss  bool `json:"allow_loss,omitempty"`
 	SkipProbes bool `json:"skip_probes,omitempty"`
-	// Rollback marks the return to an earlier version, which must not wait. It accepts effects.Losses short
+	// Rollback marks the return to an earlier version, which must not wait. It accepts Losses short
 	// of the end of all service, and probes only as many addresses as one round allows.
 	Rollback bool `json:"rollback,omitempty"`
 }
@@ -201,60 +198,9 @@ func (p *Push) Names() []string {
 	return out
 }
 
-// Phase returns the rollout phase for a stored state.
-func (s State) Phase() rollout.Phase {
-	return map[State]rollout.Phase{Trying: rollout.Trying, Confirming: rollout.Confirming, Undoing: rollout.Undoing}[s]
-}
-
-// Plan orders the nodes by what they hold now. left is the remaining time for confirmation that
-// operators were shown.
-func (p *Push) Plan(nodes []rollout.Candidate, left time.Duration) rollout.Plan {
-	plan := rollout.Plan{Watch: p.Options.Watch, AtEnd: p.Patience, Confirm: p.Options.Confirm, AwaitChecks: rollout.MaxAwait}
-	if p.State == Confirming {
-		plan.Waited = plan.Confirm - left
-	}
-	if p.Options.Now {
-		plan.Watch, plan.AtEnd = 0, 0
-	}
-	if p.Verifies {
-		plan.Watch, plan.AwaitChecks = rollout.BriefWatch, rollout.BriefAwait
-	}
-	if p.Options.Now || p.Together {
-		plan.Steps, plan.AtOnce = [][]string{p.Names()}, p.Together
-		return plan
-	}
-	plan.Steps, plan.HandOver = p.Steps, p.HandOver
-	if len(plan.Steps) == 0 {
-		plan.Steps = rollout.Steps(nodes)
-	}
-	return plan
-}
-
-// Record stores the phase of the running push. It returns false if the push has been aborted
-// meanwhile, whose reason is kept.
-func (h *Head) Record(phase rollout.Phase, why string, now time.Time) bool {
-	push := *h.Push
-	if push.State == Undoing && phase != rollout.Over {
-		return false
-	}
-	h.Push = &push
-	switch phase {
-	case rollout.Trying:
-	case rollout.Confirming:
-		push.State, push.Deadline = Confirming, now.Add(push.Options.Confirm)
-	case rollout.Undoing:
-		push.State, push.Why = Undoing, why
-	case rollout.Keeping:
-		h.End(Kept, "")
-	case rollout.Over:
-		h.End(Undone, push.Why)
-	}
-	return true
-}
-
 // Agreed returns what the head means for one node.
-func (h *Head) Agreed(node, cluster string, revision uint64) inforce.Agreed {
-	a := inforce.Agreed{Cluster: cluster, Revision: revision, Kept: h.Kept, Without: slices.Contains(h.Without, node)}
+func (h *Head) Agreed(node, cluster string, revision uint64) Agreed {
+	a := Agreed{Cluster: cluster, Revision: revision, Kept: h.Kept, Without: slices.Contains(h.Without, node)}
 	a.Never = h.IsUnused()
 	if h.Push != nil {
 		a.Push, a.Undoing = h.Push.ID, h.Push.State == Undoing

@@ -9,7 +9,6 @@ import (
 	"io"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
@@ -27,7 +26,7 @@ const (
 func Pack(b *config.Bundle) ([]byte, error) {
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed) // fails only for an invalid level
-	if err := errors.Join(json.NewEncoder(z).Encode(inforce.Pack(b)), z.Close()); err != nil {
+	if err := errors.Join(json.NewEncoder(z).Encode(BundleOf(b)), z.Close()); err != nil {
 		return nil, err
 	}
 	if out.Len() > MaxText {
@@ -40,7 +39,7 @@ const maxUnpacked = 160 << 20 // limit on decompressed bytes; package config rea
 
 // Unpack reverses Pack.
 func Unpack(packed []byte) (*config.Bundle, error) {
-	b := new(inforce.Bundle)
+	b := new(Bundle)
 	z, err := gzip.NewReader(bytes.NewReader(packed))
 	if err == nil {
 		err = json.NewDecoder(io.LimitReader(z, maxUnpacked)).Decode(b)

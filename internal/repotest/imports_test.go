@@ -95,7 +95,7 @@ var rules = map[string]rule{
 	"daemon/core/override":                  {[]string{"stdlib"}, "the precedence of priority overrides is pure: the control process and the simulator use it"},
 	"daemon/core/reach":                     {[]string{"stdlib", "internal"}, "the choice of a director is pure: the control process and the simulator's search use it"},
 	"daemon/core/waiver":                    {[]string{"stdlib"}, "the life of standalone mode is pure: the control process and the simulator use it"},
-	"daemon/core/spread":                    {[]string{"stdlib"}, "the planner of pools is pure: the control process, status and the simulator use it"},
+	"daemon/core/spread":                    {[]string{"stdlib", "daemon/ipc"}, "the planner of pools is pure: the control process, status and the simulator use it"},
 	"daemon/control/stall":                  {[]string{"daemon/core/stallhistory", "daemon/clock", "daemon/ipc", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
 	"daemon/core/stallhistory":              {[]string{"stdlib", "mesh/tenure"}, "the rules of the stall history are pure"},
 	"daemon/control/syncgroups":             {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/versionlog", "daemon/control/host", "daemon/control/diagnose", "daemon/core/override"}, "a service knows the process through a narrow interface, and no other service"},

@@ -8,7 +8,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 // leasedCluster has three voters under quorum. lb1 holds with the shortest lease, and lb2 is asked.
@@ -18,7 +17,7 @@ func leasedCluster() (in *Input, lb1, lb2, lb3 *status.Node) {
 	for _, n := range []*status.Node{lb1, lb2, lb3} {
 		n.Live, n.Instances[0].Policy = true, "quorum"
 		for _, name := range []string{"lb1", "lb2", "lb3"} {
-			n.Voters = append(n.Voters, ipc.VoterState{Node: name, State: lease.Voting})
+			n.Voters = append(n.Voters, ipc.VoterState{Node: name, State: ipc.VoterVoting})
 		}
 	}
 	lb1.Instances[0].TermMS, lb1.Instances[0].LeaseMS = 300, 280
@@ -49,12 +48,12 @@ func TestForecast(t *testing.T) {
 		{
 			name: "a voter keeps refusing",
 			degrade: func(_ *Input, _, lb2, lb3 *status.Node) {
-				lb2.Voters[2].State, lb3.Voters[2].State = lease.Refusing, lease.Refusing
+				lb2.Voters[2].State, lb3.Voters[2].State = ipc.VoterRefusing, ipc.VoterRefusing
 			},
 			want: ", no node takes over: lb3 has not agreed on the set of voters", pending: "lb3 does not vote for lb2",
 		},
 		{
-			name: "a voter has not been seen to vote", degrade: func(_ *Input, _, lb2, _ *status.Node) { lb2.Voters[2].State = lease.Starting },
+			name: "a voter has not been seen to vote", degrade: func(_ *Input, _, lb2, _ *status.Node) { lb2.Voters[2].State = ipc.VoterStarting },
 			want: ": lb2 takes over within 6.3 s.", pending: "lb3",
 		},
 		{
@@ -68,14 +67,14 @@ func TestForecast(t *testing.T) {
 		{
 			name: "a voter has just started",
 			degrade: func(_ *Input, _, _, lb3 *status.Node) {
-				lb3.Voters[2] = ipc.VoterState{Node: "lb3", State: lease.Starting, WaitMS: 5000}
+				lb3.Voters[2] = ipc.VoterState{Node: "lb3", State: ipc.VoterStarting, WaitMS: 5000}
 			},
 			want: ": lb2 takes over within 5.3 s. lb3 has just started and does not vote yet.", tolerance: 1, pending: "votes in 5.0 s",
 		},
 		{
 			name: "a voter has just started, and Raft has not confirmed its set of voters",
 			degrade: func(_ *Input, _, _, lb3 *status.Node) {
-				lb3.Voters[2] = ipc.VoterState{Node: "lb3", State: lease.Starting, WaitMS: 5000, NeedsSet: true}
+				lb3.Voters[2] = ipc.VoterState{Node: "lb3", State: ipc.VoterStarting, WaitMS: 5000, NeedsSet: true}
 			},
 			want: ": lb2 takes over within 12.3 s. lb3 has just started and does not vote yet.", tolerance: 1, pending: "votes in 5.0 s",
 		},
@@ -97,7 +96,7 @@ func TestForecast(t *testing.T) {
 			want: ", no node takes over: 2 of 2 voters are needed.", pending: "only 2 of 3 voters grant leases so far",
 		},
 		{
-			name: "the best backup does not reach a voter", degrade: func(_ *Input, _, lb2, _ *status.Node) { lb2.Voters[2].State = lease.Unreachable },
+			name: "the best backup does not reach a voter", degrade: func(_ *Input, _, lb2, _ *status.Node) { lb2.Voters[2].State = ipc.VoterUnreachable },
 			want: ": lb3 takes over within 0.4 s.", tolerance: 1, pending: "voter lb3 does not reply to lb2",
 		},
 		{
@@ -114,7 +113,7 @@ func TestForecast(t *testing.T) {
 		{
 			name: "the backups do not reach each other",
 			degrade: func(_ *Input, _, lb2, lb3 *status.Node) {
-				lb2.Voters[2].State, lb3.Voters[1].State = lease.Unreachable, lease.Unreachable
+				lb2.Voters[2].State, lb3.Voters[1].State = ipc.VoterUnreachable, ipc.VoterUnreachable
 			},
 			want: ", no node takes over: lb2 gets no reply from lb3 on UDP", warns: true, pending: "no node takes over",
 		},
@@ -159,7 +158,7 @@ func TestForecast(t *testing.T) {
 
 func TestRemovalCountsOnlyReachableVoters(t *testing.T) {
 	in, lb1, _, _ := leasedCluster()
-	lb1.Voters[2].State = lease.Unreachable
+	lb1.Voters[2].State = ipc.VoterUnreachable
 	s := Assemble(*in)
 	if before, after, ok := s.Tolerance("lb2"); !ok || before != 0 || after != -1 {
 		t.Errorf("without lb2: %d before, %d after", before, after)

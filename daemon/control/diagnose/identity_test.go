@@ -7,7 +7,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 func TestFirewallBetweenAllNodesIsOneAlarmThatComesFirst(t *testing.T) {
@@ -56,7 +55,7 @@ func TestNodeOutsideItsClusterPredictsNoTakeover(t *testing.T) {
 
 func TestNodeDoesNotComplainOfItsOwnVote(t *testing.T) {
 	s := withWitness()
-	s.Self.Voters = []ipc.VoterState{{Node: "lb1", State: lease.Refusing}}
+	s.Self.Voters = []ipc.VoterState{{Node: "lb1", State: ipc.VoterRefusing}}
 	if _, all := printed(s.Input); strings.Contains(all, "lb1 does not vote for lb1") {
 		t.Errorf("status prints %s", all)
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 func TestMissingNodesAreNamed(t *testing.T) {
@@ -90,7 +90,7 @@ func TestBlockedWitnessIsNamedWithItsOwnPort(t *testing.T) {
 	s := withWitness()
 	s.Members[0].Wire = []string{"10.0.0.1:7947"}
 	s.Members[2].Addr = "10.0.0.3:7948"
-	s.node("lb2").Voters[2].State = lease.Unreachable
+	s.node("lb2").Voters[2].State = ipc.VoterUnreachable
 	says(t, s.Input, "from w on UDP 7949")
 }
 

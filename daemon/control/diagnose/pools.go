@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/core/spread"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -39,7 +38,7 @@ func collectPools(s *status.Status, in *Input) {
 	slices.SortFunc(reports, func(a, b status.Node) int { return cmp.Compare(a.Name, b.Name) })
 	nodes := make([]spread.Node, len(reports))
 	for n := range reports {
-		nodes[n] = ipc.PoolNode(reports[n].Name, reports[n].Instances)
+		nodes[n] = spread.NodeOf(reports[n].Name, reports[n].Instances)
 	}
 	for k := range s.Pools {
 		p := &s.Pools[k]

@@ -10,7 +10,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/reasoncode"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 // site builds the input of lb1, which holds, with its backup lb2.
@@ -34,7 +33,7 @@ func withWitness() *site {
 	for _, name := range []string{"lb1", "lb2"} {
 		s.inst(name).Policy = "quorum"
 		for _, voter := range s.Voters {
-			s.node(name).Voters = append(s.node(name).Voters, ipc.VoterState{Node: voter, State: lease.Voting})
+			s.node(name).Voters = append(s.node(name).Voters, ipc.VoterState{Node: voter, State: ipc.VoterVoting})
 		}
 	}
 	return s

@@ -65,7 +65,7 @@ func isRunning(n *status.Node) bool { return n != nil && (n.Live || n.Late) }
 
 // votesDespiteLoss reports whether packet loss has kept a voter from reporting, but not from voting.
 func votesDespiteLoss(candidate, voter *status.Node) bool {
-	return voter != nil && voter.Signs.Lossy && isTrusted(candidate) && voterContact(candidate, voter.Name).State == lease.Voting
+	return voter != nil && voter.Signs.Lossy && isTrusted(candidate) && voterContact(candidate, voter.Name).State == ipc.VoterVoting
 }
 
 // voterContact returns the state of a voter as n sees it.
@@ -91,7 +91,7 @@ func (in *Input) votersOf(n *status.Node) []string {
 // startupWait returns how long a voter that has just started does not vote, as seen by an observer.
 func startupWait(observer, voter *status.Node) (wait time.Duration) {
 	for _, c := range []ipc.VoterState{voterContact(voter, voter.Name), voterContact(observer, voter.Name)} {
-		if c.State == lease.Starting || c.State == lease.Restarting {
+		if c.State == ipc.VoterStarting || c.State == ipc.VoterRestarting {
 			wait = max(wait, cmp.Or(time.Duration(c.WaitMS)*time.Millisecond, lease.Promise(lease.MaxDuration)))
 		}
 	}
@@ -125,10 +125,10 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 		case voter != nil && voter == lost:
 		case !isRunning(voter) && !votesDespiteLoss(candidate, voter):
 			b.obstacles = append(b.obstacles, name+phrase.Either(voter != nil && mayBeRunning(&voter.Signs), " is unreachable", " is down"))
-		case voterContact(candidate, name).State == lease.Unreachable:
+		case voterContact(candidate, name).State == ipc.VoterUnreachable:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s gets no reply from %s on %s", candidate.Name, name, in.peerLinkOf(name)))
-			b.hidden = b.hidden || voterContact(voter, name).State != lease.Starting // else the peer link may not be up yet
-		case voterContact(candidate, name).State == lease.Refusing:
+			b.hidden = b.hidden || voterContact(voter, name).State != ipc.VoterStarting // else the peer link may not be up yet
+		case voterContact(candidate, name).State == ipc.VoterRefusing:
 			b.obstacles = append(b.obstacles, name+" has not agreed on the set of voters")
 		case gateway.IsValid():
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s reaches %s only through %s on %s", candidate.Name, name, gateway, lost.Name))
@@ -139,7 +139,7 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 				wait = max(wait, confirmationTime)
 			}
 			b.waits = append(b.waits, wait)
-			if c.State == lease.Unconfirmed || c.State == lease.Starting && c.WaitMS == 0 {
+			if c.State == ipc.VoterUnconfirmed || c.State == ipc.VoterStarting && c.WaitMS == 0 {
 				b.unproven++
 			}
 			if c.Lossy || voter.Signs.Lossy {
@@ -205,11 +205,11 @@ func (in *Input) voters() (out []status.Voter) {
 				v.WaitMS = max(v.WaitMS, startupWait(observer, voter).Milliseconds())
 				v.Through = append(v.Through, detours(all, observer, voter)...)
 				switch voterContact(observer, name).State {
-				case lease.Unreachable:
+				case ipc.VoterUnreachable:
 					v.UnreachableFrom = append(v.UnreachableFrom, observer.Name)
-				case lease.Unconfirmed, lease.Refusing:
+				case ipc.VoterUnconfirmed, ipc.VoterRefusing:
 					confirmed = false
-				case lease.Voting, lease.Starting, lease.Restarting:
+				case ipc.VoterVoting, ipc.VoterStarting, ipc.VoterRestarting:
 				}
 			}
 			v.Voting = confirmed && v.WaitMS == 0 && len(v.UnreachableFrom) == 0
@@ -242,7 +242,7 @@ func (c *alarmList) unreliableVoters(in *Input) {
 			case v.Lossy:
 				c.add(status.OfPort, "", "%s, so a failover may be slow. Check the cables and switch ports.", lossText(n.Name, v.Node)).
 					because(status.CausePacketLoss).of(v.Node).on(n.Name)
-			case v.State == lease.Refusing && v.Node != n.Name && !slices.Contains(refusing, v.Node):
+			case v.State == ipc.VoterRefusing && v.Node != n.Name && !slices.Contains(refusing, v.Node):
 				refusing = append(refusing, v.Node)
 				c.add(status.OfMesh, "", "%s does not vote for %s until both have the same set of voters. After a start, that can take some seconds. "+
 					"If it lasts for minutes, check that both reach the cluster's leader, and reboot a node that came from another cluster.", v.Node, n.Name).

@@ -16,9 +16,9 @@ import (
 	"context"
 
 	"github.com/keepmesh/keepmesh/daemon/core/override"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -59,7 +59,7 @@ type Host interface {
 	// Reload makes the guardian read the configuration again, and waits for the result.
 	Reload(ctx context.Context) (Reloaded, error)
 	// ActiveConfig identifies the configuration that this process runs.
-	ActiveConfig() inforce.Mark
+	ActiveConfig() versions.Mark
 }
 
 // Reloaded is the result of a reload.

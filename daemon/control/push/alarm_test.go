@@ -15,13 +15,13 @@ import (
 func TestARefusedVersionIsAnAlarmAfterARestart(t *testing.T) {
 	disk := inforce.In(t.TempDir())
 	started := func(runs uint64) (*Pusher, *node) {
-		n := &node{w: new(world), name: "lb1", text: Text{Mark: inforce.Mark{Version: runs}}, alarms: map[string]status.Alarm{}}
+		n := &node{w: new(world), name: "lb1", text: Text{Mark: versions.Mark{Version: runs}}, alarms: map[string]status.Alarm{}}
 		return &Pusher{host: n, set: Settings{Name: "lb1"}, disk: disk}, n
 	}
 	agree := func(kept, revision uint64) {
 		t.Helper()
 		if err := disk.Update(func(j *inforce.Journal) error {
-			j.Agree(inforce.Agreed{Cluster: "edge", Revision: revision, Kept: kept}, time.Now())
+			j.Agree(versions.Agreed{Cluster: "edge", Revision: revision, Kept: kept}, time.Now())
 			return nil
 		}); err != nil {
 			t.Fatal(err)

@@ -2,7 +2,6 @@ package push
 
 import (
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/capability"
@@ -11,7 +10,7 @@ import (
 // refuseAlteredBytes fails if a configuration is not UTF-8 and a member would replace those bytes. A member
 // that is off or skipped counts too, because it gets the version later.
 func (c *Pusher) refuseAlteredBytes(b *config.Bundle) error {
-	file := inforce.NotUTF8(b)
+	file := versions.NotUTF8(b)
 	if file == "" {
 		return nil
 	}
@@ -32,5 +31,5 @@ func (c *Pusher) refuseAlteredBytes(b *config.Bundle) error {
 func (c *Pusher) activeIsNotUTF8() bool {
 	h, _ := c.Head()
 	active, err := c.history.text(h.Kept)
-	return err == nil && inforce.NotUTF8(active) != ""
+	return err == nil && versions.NotUTF8(active) != ""
 }

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
@@ -16,7 +15,7 @@ func TestPushKeepsBytesThatAreNotUTF8(t *testing.T) {
 		text := gbkComment + withMore()
 		w.inForce(text)
 		for _, n := range w.nodes {
-			var shown inforce.Bundle
+			var shown versions.Bundle
 			if err := n.ask("GET", "/v1/config/text?version=1", nil, &shown); err != nil || shown.Unpack().Files[0].Text != text {
 				t.Errorf("%s returns %+v, with the error %v", n.name, shown, err)
 			}

@@ -85,7 +85,7 @@ func (c *Pusher) follow() {
 var errBehind = errors.New("this node may not have read the whole log yet")
 
 // agreed returns the state of the log as it applies to this node.
-func (c *Pusher) agreed(h *versions.Head, revision uint64) inforce.Agreed {
+func (c *Pusher) agreed(h *versions.Head, revision uint64) versions.Agreed {
 	a := h.Agreed(c.set.Name, c.history.current().State().Cluster.ID, revision)
 	if inforce.Attends(time.Duration(c.lastPresent.Load()), c.set.Now().Since) {
 		c.attended.Store(h.Last)
@@ -148,7 +148,7 @@ func (c *Pusher) forgetEndedTrial() {
 
 // activate applies the version that the cluster agreed on. The caller holds change, and the version
 // is on disk.
-func (c *Pusher) activate(ctx context.Context, a inforce.Agreed) error {
+func (c *Pusher) activate(ctx context.Context, a versions.Agreed) error {
 	var before, after inforce.Journal
 	changed := false
 	err := c.disk.Settle(func(j *inforce.Journal) error {
@@ -205,7 +205,7 @@ func (c *Pusher) pollOutcome() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pollTime)
 	defer cancel()
-	known := inforce.Agreed{Cluster: j.Cluster, Revision: j.Revision, Kept: j.Version}
+	known := versions.Agreed{Cluster: j.Cluster, Revision: j.Revision, Kept: j.Version}
 	for _, n := range c.host.Members() {
 		var news configNews
 		if c.peers.call(ctx, &n, "/v1/config/news", &known, &news) != nil || !news.Sure || news.Agreed.Kept != j.Version {

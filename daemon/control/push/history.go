@@ -45,7 +45,7 @@ type historyHost interface {
 	host.Publisher
 	PeerValues(key string) map[string][]byte
 	Members() []mesh.Node
-	ActiveConfig() inforce.Mark
+	ActiveConfig() versions.Mark
 	Event(code reasoncode.Code, instance, text string)
 }
 

@@ -75,7 +75,7 @@ func (c *Pusher) leadPush(push *versions.Push) {
 	}
 	first := c.reports(ctx, pollTime, l.names, configOrder{Push: push.ID, Version: push.Version, Brief: !push.IsJudged()})
 	plan := planOf(push, first, c.confirmLeft(push))
-	l.machine = rollout.New(plan, push.State.Phase(), push.Why, l.now())
+	l.machine = rollout.New(plan, rollout.PhaseOf(push.State), push.Why, l.now())
 	if push.Confirmed != "" {
 		l.step(rollout.Confirmed{})
 	}
@@ -143,7 +143,7 @@ func planOf(push *versions.Push, reports []client.ConfigReport, left time.Durati
 	for i := range reports {
 		nodes = append(nodes, candidateOf(&reports[i]))
 	}
-	return push.Plan(nodes, left)
+	return rollout.PlanOf(push, nodes, left)
 }
 
 // followLog feeds the push's recorded state to the machine. It returns false once the push has
@@ -157,7 +157,7 @@ func (l *leading) followLog() bool {
 	if h.Push.Confirmed != "" {
 		l.step(rollout.Confirmed{}) // it was in time, even if this leader sees it late
 	}
-	l.step(rollout.Recorded{Phase: h.Push.State.Phase(), Why: h.Push.Why})
+	l.step(rollout.Recorded{Phase: rollout.PhaseOf(h.Push.State), Why: h.Push.Why})
 	return true
 }
 
@@ -324,7 +324,7 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 		return
 	}
 	push := *h.Push
-	if !h.Record(phase, reason, time.Now()) {
+	if !rollout.Record(&h, phase, reason, time.Now()) {
 		return
 	}
 	if h.Push != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/fencedefault"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -36,7 +37,7 @@ func (c *Pusher) startsLeases(running, next *config.Config) bool {
 }
 
 // effectsOf returns what a change of the configuration does on a node, including the end of fencing.
-func (c *Pusher) effectsOf(running, next *config.Config, showsSecrets bool) effects.Effects {
+func (c *Pusher) effectsOf(running, next *config.Config, showsSecrets bool) versions.Effects {
 	e := effects.Between(running, next, showsSecrets)
 	e.Unfenced = effects.Losing(next, c.set.Leased(running), c.set.Leased(next))
 	return e

@@ -13,9 +13,9 @@ import (
 // losses returns what a push would take from the cluster, unless its options accept that. This node works
 // that out for all members, whatever their release. Their own findings are added, since only they know
 // their hosts.
-func (c *Pusher) losses(routers []effects.Router, checks []client.ConfigCheck, opt *versions.Options) effects.Losses {
+func (c *Pusher) losses(routers []effects.Router, checks []client.ConfigCheck, opt *versions.Options) versions.Losses {
 	if opt.AllowLoss || opt.Force || opt.Rollback {
-		return effects.Losses{}
+		return versions.Losses{}
 	}
 	l := effects.LossesOf(routers, c.set.Leased)
 	for n := range checks {
@@ -38,6 +38,6 @@ func (c *Pusher) refuseHarm(clash string, routers []effects.Router, checks []cli
 	return nil
 }
 
-func lossError(l effects.Losses) error {
+func lossError(l versions.Losses) error {
 	return fmt.Errorf("%s. Nothing was applied; check that the file and its includes are complete, or add --allow-loss", l)
 }

@@ -83,12 +83,12 @@ func (c *Pusher) reports(ctx context.Context, limit time.Duration, names []strin
 
 // configNews is a member's reply to a node that asks for the active version.
 type configNews struct {
-	Agreed inforce.Agreed `json:"agreed"`
-	Packed []byte         `json:"packed,omitempty"` // the kept version, unless the caller has it
-	Sure   bool           `json:"sure"`             // the member has a quorum, so its state is the newest
+	Agreed versions.Agreed `json:"agreed"`
+	Packed []byte          `json:"packed,omitempty"` // the kept version, unless the caller has it
+	Sure   bool            `json:"sure"`             // the member has a quorum, so its state is the newest
 }
 
-func (v *versionHistory) news(node string, known *inforce.Agreed) (configNews, error) {
+func (v *versionHistory) news(node string, known *versions.Agreed) (configNews, error) {
 	history := v.readable()
 	h, revision, err := versionlog.Read(history)
 	if err != nil {
@@ -116,7 +116,7 @@ func CatchUp(ctx context.Context, disk inforce.Disk, nodes http.RoundTripper, ad
 	if err != nil || len(addrs) == 0 || j.IsBranched() { // the members' version may be older than a branch's
 		return err
 	}
-	known := inforce.Agreed{Cluster: j.Cluster, Revision: j.Revision}
+	known := versions.Agreed{Cluster: j.Cluster, Revision: j.Revision}
 	if _, err := disk.Bundle(j.Version); err == nil {
 		known.Kept = j.Version // otherwise the member sends it again
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 // Clouds moves the addresses of instances with cloud_address, and checks whether it could.
@@ -51,7 +52,7 @@ func providerChecks(c *config.Config) map[string]any {
 // excuseRefusedNodes extends a node's known refusal to the instances that the push adds, because a
 // cause such as a wrong role is not the version's fault. It does so only if a node without a refusal
 // checks the new instance too.
-func excuseRefusedNodes(before *rollout.Baseline, seen []rollout.Seen, routers []effects.Router) {
+func excuseRefusedNodes(before *versions.Baseline, seen []rollout.Seen, routers []effects.Router) {
 	refusals := map[string]string{} // a failing provider check, by node
 	added := map[string][]string{}  // the new provider checks, by node
 	judged := map[string]bool{}     // the new provider checks of nodes without a refusal

@@ -7,7 +7,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/lab/virtual"
@@ -15,7 +14,7 @@ import (
 
 // Pushing the same configuration again delivers the version to a node that was skipped.
 func TestRepeatedPushIsNoOpOnlyIfAllNodesRunIt(t *testing.T) {
-	runs := func(n uint64) client.ConfigReport { return client.ConfigReport{Runs: inforce.Mark{Version: n}} }
+	runs := func(n uint64) client.ConfigReport { return client.ConfigReport{Runs: versions.Mark{Version: n}} }
 	detached, silent := runs(0), runs(0)
 	detached.Detached, silent.Silent = true, true
 	for name, c := range map[string]struct {

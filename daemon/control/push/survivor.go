@@ -77,20 +77,20 @@ func (b *branch) abandonPush(h *versions.Head, peer string) {
 
 // startBranch switches to a new branch on disk, and returns its state as it applies to this node. The caller
 // holds Pusher.change.
-func (v *versionHistory) startBranch(ctx context.Context) (inforce.Agreed, error) {
+func (v *versionHistory) startBranch(ctx context.Context) (versions.Agreed, error) {
 	b, err := v.newBranch()
 	if err != nil {
-		return inforce.Agreed{}, err
+		return versions.Agreed{}, err
 	}
 	h, revision, err := versionlog.Read(b)
 	if err != nil {
-		return inforce.Agreed{}, err
+		return versions.Agreed{}, err
 	}
 	peer, _ := v.peer()
 	b.abandonPush(&h, peer.Name)
 	b.path = filepath.Join(v.dataDir, branchFile)
 	if revision, err = versionlog.Write(ctx, b, &h, revision); err != nil {
-		return inforce.Agreed{}, err
+		return versions.Agreed{}, err
 	}
 	v.setBranch(b)
 	return h.Agreed(v.name, b.ID, revision), nil

@@ -31,6 +31,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/netif"
@@ -500,7 +501,7 @@ func (n *node) Reload(context.Context) (host.Reloaded, error) {
 	return host.Reloaded{}, nil
 }
 
-func (n *node) ActiveConfig() inforce.Mark {
+func (n *node) ActiveConfig() versions.Mark {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	return n.text.Mark

@@ -4,13 +4,13 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 type idleHost struct{ host.Host }
 
-func (idleHost) ActiveConfig() inforce.Mark { return inforce.Mark{} }
+func (idleHost) ActiveConfig() versions.Mark { return versions.Mark{} }
 
 // A holder that resigns for a node in its startup delay leaves the address unserved.
 func TestNoShareIsRequestedDuringTheStartupDelay(t *testing.T) {

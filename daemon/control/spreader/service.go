@@ -71,7 +71,7 @@ func (s *Service) now() time.Duration { return time.Since(s.started) }
 // Observe takes a snapshot of the vrrp process. It must be called before Override and Gossip are
 // called for that snapshot.
 func (s *Service) Observe(snap *ipc.Snapshot) {
-	self := ipc.PoolNode(s.set.Node(), snap.Instances)
+	self := spread.NodeOf(s.set.Node(), snap.Instances)
 	s.active.Store(len(self.Units) > 0)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,7 +202,7 @@ func (s *Service) Gossip(i *ipc.InstanceStatus) mesh.Pool {
 	if i.Pool == nil {
 		return mesh.Pool{}
 	}
-	d, u := s.decision(i), i.Unit()
+	d, u := s.decision(i), spread.UnitOf(i)
 	out := mesh.Pool{Name: u.Pool, Weight: i.Pool.Weight, Level: uint8(d.Level), Heir: d.Heir, Ready: d.Ready, Penalty: u.Penalty, Overridden: u.Overridden}
 	if u.Name != i.Name {
 		out.Unit = u.Name

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/preflight"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/daemon/vrids"
 )
 
@@ -48,7 +48,7 @@ var bodies = map[string]struct{ asks, answers any }{
 	"POST /v1/preflight":             {nil, preflight.Verdict{}},
 	"POST /v1/preflight/notify":      {nil, preflight.NotifyTest{}},
 	"GET /v1/config":                 {nil, client.Configs{}},
-	"GET /v1/config/text":            {nil, inforce.Bundle{}},
+	"GET /v1/config/text":            {nil, versions.Bundle{}},
 	"GET /v1/config/differences":     {nil, client.ConfigDifferences{}},
 	"GET /v1/config/files":           {nil, []client.ConfigFile{}},
 	"POST /v1/config/push":           {client.ConfigPush{}, client.ConfigAnswer{}},

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
 // Level is a node's priority for a unit while all its trackers are well.
@@ -17,7 +19,7 @@ const (
 	// Heir is the level of the node that takes over next, and of a holder that no member hears yet.
 	Heir Level = 239
 	// Holder is the level of the holder, and of a node that has requested the unit.
-	Holder Level = 240
+	Holder Level = ipc.PoolHolderPriority
 )
 
 // HashedPriority returns a node's configured priority for a unit, from 101 to 200. It is above

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -52,7 +53,7 @@ func TestRefreshDoesNotBringBackAnEndedTrial(t *testing.T) {
 		t.Fatal(err)
 	}
 	running.Loaded.Mesh = &config.Mesh{DataDir: t.TempDir()}
-	running.Loaded.Mark = inforce.Mark{Version: 2, Trial: "push"}
+	running.Loaded.Mark = versions.Mark{Version: 2, Trial: "push"}
 	for want, trial := range map[string]*inforce.Trial{"push": {Push: "push"}, "": nil} {
 		err := inforce.In(running.Loaded.Mesh.DataDir).Update(func(j *inforce.Journal) error {
 			j.Version, j.Trial = 2, trial

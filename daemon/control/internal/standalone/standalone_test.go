@@ -23,7 +23,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 const floating, memberAddress = "10.0.0.100", "10.0.0.2"
@@ -105,9 +104,9 @@ func (n *node) LastSnapshot() ipc.Snapshot {
 	if n.network().advertises {
 		i.Heard = []ipc.Heard{{Source: memberAddress, Priority: 100}}
 	}
-	voters := []ipc.VoterState{{State: lease.Voting}, {State: lease.Unreachable}}
+	voters := []ipc.VoterState{{State: ipc.VoterVoting}, {State: ipc.VoterUnreachable}}
 	if n.network().hasMajority {
-		voters[1].State = lease.Voting
+		voters[1].State = ipc.VoterVoting
 	}
 	return ipc.Snapshot{Instances: []ipc.InstanceStatus{i}, VoterStates: voters, Links: []ipc.LinkStatus{{Name: "test9", Up: true, Addrs: []string{"10.0.0.1/24"}}}}
 }

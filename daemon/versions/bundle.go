@@ -1,4 +1,4 @@
-package inforce
+package versions
 
 import (
 	"cmp"
@@ -26,8 +26,8 @@ type BundleFile struct {
 	Raw     []byte `json:"raw,omitempty"`
 }
 
-// Pack converts a configuration for JSON.
-func Pack(b *config.Bundle) Bundle {
+// BundleOf converts a configuration for JSON.
+func BundleOf(b *config.Bundle) Bundle {
 	packed := Bundle{Name: b.Name, RawName: rawUnlessUTF8(b.Name), Dir: b.Dir, RawDir: rawUnlessUTF8(b.Dir)}
 	for _, f := range b.Files {
 		packed.Files = append(packed.Files, BundleFile{Path: f.Path, RawPath: rawUnlessUTF8(f.Path), Text: f.Text, Raw: rawUnlessUTF8(f.Text)})
@@ -35,7 +35,7 @@ func Pack(b *config.Bundle) Bundle {
 	return packed
 }
 
-// Unpack reverses Pack.
+// Unpack reverses BundleOf.
 func (b *Bundle) Unpack() *config.Bundle {
 	unpacked := &config.Bundle{Name: cmp.Or(string(b.RawName), b.Name), Dir: cmp.Or(string(b.RawDir), b.Dir)}
 	for _, f := range b.Files {
