@@ -47,7 +47,7 @@ linters:
       - text: 'Error return value of .*\.?(Close|close|Cancel|Shutdown|Remove|RemoveAll|Set(Read|Write)?Deadline|Setenv|Unsetenv|WriteString|WriteByte|Serve|end). is not checked'
         linters: [errcheck]
       # A capability that cannot be queried is assumed to be present, and the kernel decides.
-      - path: daemon/(guardian/node|script)/
+      - path: internal/(process/guardian/launch|script)/
         linters: [nilerr]
       - path: _test\.go
         linters: [errcheck]

@@ -41,7 +41,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # Runs tests that need IPVS in the virtual machine.
 # go splits the argument of -exec at spaces, so the path has quotes of its own.
 VMEXEC   := -exec "'$(CURDIR)/bin/vmexec'"
-IN_GUEST := KEEPMESH_BIN="$(CURDIR)/$(BIN)" $(GO) test -count=1 -timeout 40m -v $(VMEXEC) ./daemon/e2e/guest
+IN_GUEST := KEEPMESH_BIN="$(CURDIR)/$(BIN)" $(GO) test -count=1 -timeout 40m -v $(VMEXEC) ./test/e2e/guest
 
 # The package that the recipes upgrade from.
 PREVIOUS_DEB := KEEPMESH_PREVIOUS_PACKAGE="$(CURDIR)/bin/debs/former.deb"
@@ -167,7 +167,7 @@ arm: ## a failover with the gate on emulated arm64 and armhf machines; a part of
 	for arch in $(filter arm%,$(ARCH)); do \
 		export GOARCH=$$arch GOARM=6 KEEPMESH_BIN="$(CURDIR)/$(BIN)-$$arch"; \
 		$(GO) build -ldflags "$(LDFLAGS)" -o "$$KEEPMESH_BIN" ./cmd/keepmesh && \
-		KEEPMESH_VM_ACCEL=icount=1 HA_REQUIRE=all $(GO) test -count=1 -vet=off -v $(VMEXEC) -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
+		KEEPMESH_VM_ACCEL=icount=1 HA_REQUIRE=all $(GO) test -count=1 -vet=off -v $(VMEXEC) -run OnThisProcessor ./test/e2e/guest || exit 1; \
 	done
 
 soak: build ## long searches, each for SOAK (default 1h), fuzzing and the race detector; SOAK_PARTS selects

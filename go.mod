@@ -3,7 +3,7 @@ module github.com/keepmesh/keepmesh
 go 1.27.5
 
 // An SSL_GET asks whether a server works, whatever its certificate is like. Our own listeners
-// and the cloud clients take these settings back: see internal/stricttls.
+// and the cloud clients take these settings back: see internal/util/stricttls.
 godebug (
 	rsa1024min=0
 	// P-384 doubles the CPU time of an HTTPS check, so prefer X25519. Unlike the other settings, this

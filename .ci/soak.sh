@@ -19,13 +19,13 @@ soak_tests() { # DURATION PACKAGE "PATTERN..." [FLAG...]
 }
 
 part_soak-simulations() {
-	soak_tests "$SOAK" ./daemon/sim TestSoak
-	soak_tests "$SOAK" ./mesh/tenure TestSoak
-	soak_tests 1 ./daemon/sim TestFailoversUnderLoss
-	soak_tests 1 ./vrrp/lease TestModelWithLargeBounds
-	soak_tests 1 ./daemon/core/spread TestSearch
-	soak_tests "" ./daemon/control TestMembershipSearch -seeds 240
-	soak_tests "" ./daemon/core/mover Test -duration "$SOAK"
+	soak_tests "$SOAK" ./internal/sim TestSoak
+	soak_tests "$SOAK" ./internal/cluster/clonecheck TestSoak
+	soak_tests 1 ./internal/sim TestFailoversUnderLoss
+	soak_tests 1 ./internal/fencing/lease TestModelWithLargeBounds
+	soak_tests 1 ./internal/spread TestSearch
+	soak_tests "" ./internal/process/control TestMembershipSearch -seeds 240
+	soak_tests "" ./internal/cloud/reassign Test -duration "$SOAK"
 	soak_tests "$SOAK" ./consensus TestFarWitness
 }
 
@@ -38,7 +38,7 @@ part_soak-labs() {
 	soak_tests "$SOAK" "$e2e" TestVerdictMatchesWhatClientsSee -parallel 4
 	soak_tests 1 "$e2e" TestMachinesAreReplaced
 	soak_tests "$SOAK" "$e2e" "TestHealthyClusterFiresNoAlert TestLoadMovesNothing"
-	soak_tests 1 ./daemon/control/connsync TestRateUnder
+	soak_tests 1 ./internal/connsync TestRateUnder
 }
 
 # The environment with moto, an EC2 emulator.

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/keepmesh/keepmesh/checks/due"
+	"github.com/keepmesh/keepmesh/checks/internal/due"
 )
 
 // bootstrap is keepalived's delay before the first check, without the warm-up.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/fsguard"
-	"github.com/keepmesh/keepmesh/internal/scriptscan"
+	"github.com/keepmesh/keepmesh/config/internal/scriptscan"
+	"github.com/keepmesh/keepmesh/internal/util/fsguard"
 )
 
 // maxScannedScripts limits the files that are read for one command.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/util/fsguard"
 )
 
 type scriptUse struct {

@@ -13,9 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/cloudoptions"
-	"github.com/keepmesh/keepmesh/internal/cloudsecret"
-	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/util/cloudoptions"
+	"github.com/keepmesh/keepmesh/internal/util/fsguard"
 )
 
 // CloudAddress is the value of cloud_address. It names the provider that moves an instance's
@@ -167,8 +166,8 @@ func (d *decoder) checkCloud(i *Instance, say sayFunc) {
 // secretError validates a credentials file. One that this user may not read passes, because the
 // daemon usually has more rights.
 func (d *decoder) secretError(provider, file string, info fs.FileInfo) error {
-	if !info.Mode().IsRegular() || info.Size() > cloudsecret.MaxSize {
-		return fmt.Errorf("%s is not a regular file of at most %d bytes", file, cloudsecret.MaxSize)
+	if !info.Mode().IsRegular() || info.Size() > cloudoptions.MaxSecretSize {
+		return fmt.Errorf("%s is not a regular file of at most %d bytes", file, cloudoptions.MaxSecretSize)
 	}
 	text, err := fsguard.Do(file, func() ([]byte, error) { return fs.ReadFile(d.opt.Scripts, path.Clean(file)[1:]) })
 	switch {
@@ -176,9 +175,9 @@ func (d *decoder) secretError(provider, file string, info fs.FileInfo) error {
 		return nil
 	case err != nil:
 	case provider == "aws":
-		_, err = cloudsecret.AWS(file, string(text))
+		_, err = cloudoptions.ParseAWSKeys(file, string(text))
 	default:
-		_, err = cloudsecret.Token(file, string(text))
+		_, err = cloudoptions.ParseToken(file, string(text))
 	}
 	return err
 }

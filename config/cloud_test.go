@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmesh/keepmesh/internal/cloudoptions"
+	"github.com/keepmesh/keepmesh/internal/util/cloudoptions"
 )
 
 // An error would drop the cloud_address, so that a node would hold addresses that never move to it.

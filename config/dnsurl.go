@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/urlscheme"
+	"github.com/keepmesh/keepmesh/internal/util/urlscheme"
 )
 
 // dnsTypeNumbers are the record types that a check can query, with their numbers (IANA).

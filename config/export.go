@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/urlscheme"
+	"github.com/keepmesh/keepmesh/internal/util/urlscheme"
 )
 
 // ForKeepalived returns a copy of the model in which keepalived 2.x can run every check: each

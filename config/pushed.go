@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/util/fsguard"
 )
 
 // PushedCommands is the value of pushed_commands in mesh.conf. The zero value is `any`.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/keepmesh/keepmesh/internal/cloudoptions"
+	"github.com/keepmesh/keepmesh/internal/util/cloudoptions"
 )
 
 // omitted stands for the part of a command or URL that may contain a secret.

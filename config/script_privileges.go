@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/internal/account"
-	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/util/account"
+	"github.com/keepmesh/keepmesh/internal/util/fsguard"
 )
 
 // checkPrivileges reports a script for which the daemon lacks the privileges.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/account"
+	"github.com/keepmesh/keepmesh/internal/util/account"
 )
 
 // defaultScriptUser is the account that keepalived uses without script_user.

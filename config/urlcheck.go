@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/fsguard"
-	"github.com/keepmesh/keepmesh/internal/urlscheme"
+	"github.com/keepmesh/keepmesh/internal/util/fsguard"
+	"github.com/keepmesh/keepmesh/internal/util/urlscheme"
 )
 
 // minURLInterval is the lowest interval and timeout of a built-in check.

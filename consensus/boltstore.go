@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
 )
 
 // The buckets of raft.db.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/internal/logalarm"
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/logalarm"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
 )
 
 const minFreeSpace = 512 << 10 // minimum free bytes; the store grows by less between two checks

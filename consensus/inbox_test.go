@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/internal/util/sockets"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/keepmesh/keepmesh/internal/logalarm"
-	"github.com/keepmesh/keepmesh/internal/throttle"
+	"github.com/keepmesh/keepmesh/internal/util/logalarm"
+	"github.com/keepmesh/keepmesh/internal/util/throttle"
 )
 
 // raftLogger passes Raft's log to slog, and counts repeats. Unexpected errors are warnings, and the

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
 )
 
 // seenFile exists in the data directory of a node without state that knows of a cluster. Such a node

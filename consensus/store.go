@@ -15,8 +15,8 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
 )
 
 type disk interface {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/util/backoff"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/util/backoff"
 )
 
 // settleLoop makes a new node run a few early push/pull exchanges. Otherwise it could miss news for

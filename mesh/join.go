@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/util/backoff"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/logalarm"
-	"github.com/keepmesh/keepmesh/internal/throttle"
+	"github.com/keepmesh/keepmesh/internal/util/logalarm"
+	"github.com/keepmesh/keepmesh/internal/util/throttle"
 )
 
 // logWriter passes memberlist's log lines to slog, and counts repeats. Unexpected errors are

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/logalarm"
-	"github.com/keepmesh/keepmesh/internal/throttle"
+	"github.com/keepmesh/keepmesh/internal/util/logalarm"
+	"github.com/keepmesh/keepmesh/internal/util/throttle"
 )
 
 func TestMemberlistIsLoggedOnlyAtDebugLevel(t *testing.T) {

@@ -15,7 +15,7 @@ type meta struct {
 	Role      Role      `json:"r"`
 	Boot      uint64    `json:"b"`
 	Announce  []byte    `json:"a"`
-	Term      uint64    `json:"t,omitempty"` // generation of the identity; see package tenure
+	Term      uint64    `json:"t,omitempty"` // generation of the identity; see package clonecheck
 	Consensus Consensus `json:"c,omitzero"`
 
 	Capability capability.Version `json:"k,omitempty"`

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/util/logalarm"
 )
 
 // Publish replaces this node's digest and sends the changes at once. It fails if a name exceeds 255

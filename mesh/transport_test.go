@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/internal/util/sockets"
 	"github.com/keepmesh/keepmesh/lab/damage"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )

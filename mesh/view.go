@@ -38,7 +38,7 @@ type Node struct {
 	Role   Role           `json:"Role"`
 	Status Status         `json:"Status"`
 	Boot   uint64         `json:"Boot"`
-	// Term is the generation of the node's identity (see package tenure), not a Raft term.
+	// Term is the generation of the node's identity (see package clonecheck), not a Raft term.
 	Term      uint64    `json:"Term"`
 	Consensus Consensus `json:"Consensus"`
 	PublicKey []byte    `json:"PublicKey"` // uncompressed P-256 point, for link.Identity.PairKey

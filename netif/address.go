@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif/nlattr"
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 )
 
 // Address describes an address for the kernel. Zero fields select keepalived's defaults: global

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif/nlattr"
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 )
 
 // message builds a netlink message around a body.

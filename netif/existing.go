@@ -7,7 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif/nlattr"
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 )
 
 // ifaProto is IFA_PROTO of linux/if_addr.h, which records who added an address. Kernels before 5.18

@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif/nlattr"
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 )
 
 // tablePrint holds a table's handle and flags, and the handles of its rules. The kernel never

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif/nlattr"
-	"github.com/keepmesh/keepmesh/netif/sockfilter"
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
+	"github.com/keepmesh/keepmesh/internal/util/sockfilter"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif/nlattr"
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 )
 
 // The layout of the structures in linux/inet_diag.h.

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// removedFile lists the accepted removals, one "PACKAGE: NAME" on each line. Lines with # are comments.
+// removedFile lists the accepted removals, one "PACKAGE" or "PACKAGE: NAME" on each line. A name may
+// also stay and change its type, because that type has moved. Lines with # are comments.
 const removedFile = ".ci/apidiff/removed"
 
 // withoutAccepted drops the removals that removedFile in dir lists. It adds a line for each entry that the
@@ -31,7 +32,7 @@ func withoutAccepted(changes []string, dir string) ([]string, error) {
 		if entry == "" || strings.HasPrefix(entry, "#") {
 			continue
 		}
-		at := slices.Index(changes, entry+": removed")
+		at := slices.IndexFunc(changes, func(c string) bool { return c == entry+": removed" || strings.HasPrefix(c, entry+": changed from ") })
 		switch name := changelogName(entry); {
 		case at < 0:
 			changes = append(changes, entry+": not removed; delete its line in "+removedFile)
@@ -44,8 +45,11 @@ func withoutAccepted(changes []string, dir string) ([]string, error) {
 	return changes, nil
 }
 
-// changelogName returns how the changelog writes an entry: `b.T.M` for "a/b: (*T).M".
+// changelogName returns how the changelog writes an entry: `b.T.M` for "a/b: (*T).M", and a package by its path.
 func changelogName(entry string) string {
-	pkg, name, _ := strings.Cut(entry, ": ")
+	pkg, name, hasName := strings.Cut(entry, ": ")
+	if !hasName {
+		return "`" + pkg + "`"
+	}
 	return "`" + path.Base(pkg) + "." + strings.NewReplacer("(*", "", ")", "").Replace(name) + "`"
 }

@@ -69,17 +69,26 @@ func incompatible(oldDir, newDir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	var changes []string
+	paths = slices.DeleteFunc(paths, func(path string) bool {
+		dir := strings.TrimPrefix(path, module)
+		_, err := os.Stat(filepath.Join(newDir, dir))
+		if errors.Is(err, os.ErrNotExist) {
+			changes = append(changes, dir+": removed")
+		}
+		return errors.Is(err, os.ErrNotExist)
+	})
 	after, err := load(newDir, paths)
 	if err != nil {
 		return nil, err
 	}
-	var changes []string
 	for _, path := range paths {
 		exposed.addConstants(before[path])
 		for _, c := range apidiff.Changes(before[path], after[path]).Changes {
 			// This constant names the running release, so each release raises it.
 			isReleaseNumber := path == module+"mesh/capability" && strings.HasPrefix(c.Message, "Current: value changed")
-			if !c.Compatible && !isReleaseNumber && (roots[path] != nil || exposed[path][subject(c)]) {
+			isOfEmbeddedType := strings.HasPrefix(c.Message, module) // its own package reports that
+			if !c.Compatible && !isReleaseNumber && !isOfEmbeddedType && (roots[path] != nil || exposed[path][subject(c)]) {
 				changes = append(changes, strings.TrimPrefix(path, module)+": "+c.Message)
 			}
 		}

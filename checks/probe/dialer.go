@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/checks"
-	"github.com/keepmesh/keepmesh/checks/due"
+	"github.com/keepmesh/keepmesh/checks/internal/due"
 )
 
 // dialer runs all TCP_CHECKs with non-blocking connects, one epoll set, one heap of timeouts and

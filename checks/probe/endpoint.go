@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/urlscheme"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
+	"github.com/keepmesh/keepmesh/internal/util/urlscheme"
 )
 
 // The status decides an HTTP check. A short body is still read, because closing with unread data

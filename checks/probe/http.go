@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 func (t *translation) bracket() error {

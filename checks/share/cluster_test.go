@@ -158,7 +158,7 @@ func (c *cluster) others(from *simulated, after time.Duration, ev Event) {
 	})
 }
 
-// do handles the board's actions as package daemon/control/balance does.
+// do handles the board's actions as package internal/director/balance does.
 func (c *cluster) do(n *simulated, actions []Action) {
 	for _, a := range actions {
 		switch a := a.(type) {

@@ -15,10 +15,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
-	"github.com/keepmesh/keepmesh/daemon/translate"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
+	"github.com/keepmesh/keepmesh/internal/settings/translate"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 func checkCommand() *cobra.Command {
@@ -93,7 +93,7 @@ func floatingAddresses(mesh *config.Mesh, meshFile, nodeID string) (out []netip.
 	if !mesh.MetricsListen.IsValid() {
 		return nil // nothing else needs them
 	}
-	for _, file := range []string{node.MemberFile(mesh.DataDir), filepath.Join(filepath.Dir(meshFile), "keepalived.conf")} {
+	for _, file := range []string{launch.MemberFile(mesh.DataDir), filepath.Join(filepath.Dir(meshFile), "keepalived.conf")} {
 		src, id := activeSource(meshFile, file, nodeID)
 		if model, _ := config.Load(src, config.Options{NodeID: id}); model != nil {
 			out = slices.AppendSeq(out, maps.Keys(translate.LeasedAddresses(model, mesh)))

@@ -9,8 +9,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
 )
 
 // separationProblems reports a mesh.conf that would cut this host's member off from its Raft state.
@@ -30,7 +30,7 @@ func separationProblems(cmd *cobra.Command, mesh *config.Mesh, file string) []co
 func activeDataDir(ctx context.Context, mesh *config.Mesh, file string) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	files, _ := client.New(node.MainRunDir(node.DefaultRunDir())).Files(ctx) // empty without a daemon
+	files, _ := client.New(launch.MainRunDir(launch.DefaultRunDir())).Files(ctx) // empty without a daemon
 	active, noActive := os.Stat(files.MeshFile)
 	checked, noChecked := os.Stat(file)
 	if files.DataDir == "" || noActive != nil || noChecked != nil || !os.SameFile(active, checked) {

@@ -20,10 +20,10 @@ import (
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/aside"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/setaside"
 )
 
 const bothNetworksHelp = "\nIf the adverts have their own network, a new member without --bind uses both that and the clients'\n" +
@@ -234,7 +234,7 @@ func formerFileNote(ctx context.Context, c *client.Client, s *status.Status) str
 	}
 	files, _ := c.Files(ctx) // the files are optional here
 	file := cmp.Or(files.OwnFile, config.DefaultFile)
-	former := aside.Latest(file)
+	former := setaside.Latest(file)
 	if former == "" {
 		return ""
 	}
@@ -244,7 +244,7 @@ func formerFileNote(ctx context.Context, c *client.Client, s *status.Status) str
 
 // formerFileHint is formerFileNote for a host whose daemon has yet to be started. It continues a sentence.
 func formerFileHint() string {
-	former := aside.Latest(config.DefaultFile)
+	former := setaside.Latest(config.DefaultFile)
 	if former == "" || hasText(config.File(config.DefaultFile)) {
 		return ""
 	}

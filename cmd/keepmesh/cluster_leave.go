@@ -14,10 +14,10 @@ import (
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/leave"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 func leaveCommand() *cobra.Command {
@@ -127,7 +127,7 @@ func (d *departure) inspect() (err error) {
 		return witnessSteps(d.out, cluster.Witness{Name: name})
 	}
 	g.Daemon, err = newClient(d.cmd).Files(d.cmd.Context())
-	isStopped := errors.Is(err, client.ErrNoDaemon) && !node.Occupied(g.RunDir)
+	isStopped := errors.Is(err, client.ErrNoDaemon) && !launch.Occupied(g.RunDir)
 	switch {
 	case isStopped && g.MeshFile == "" && !isUsualRunDir(g.RunDir):
 		return fmt.Errorf("no daemon runs in %s; name its mesh.conf with --mesh", g.RunDir)
@@ -148,7 +148,7 @@ func (d *departure) inspect() (err error) {
 	if os.Geteuid() != 0 {
 		return errors.New("this user may not stop the daemon or move its files; run the command as root")
 	}
-	if isStopped && node.IsMeshInUse(d.host.MeshFile) {
+	if isStopped && launch.IsMeshInUse(d.host.MeshFile) {
 		return fmt.Errorf("another daemon uses %s; name its run directory with --run-dir", d.host.MeshFile)
 	}
 	d.service, err = findService(d.host, g.Daemon.PID)

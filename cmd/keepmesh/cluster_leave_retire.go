@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/leave"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // retire takes a host out of a cluster that continues without it, or has nothing to serve.

@@ -18,11 +18,11 @@ import (
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/aside"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/setaside"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // leavingService is the daemon of a host that leaves its cluster.
@@ -32,10 +32,10 @@ type leavingService struct {
 	pid  int    // 0 if it is stopped
 }
 
-func hasSystemd() bool { return aside.Exists("/run/systemd/system") }
+func hasSystemd() bool { return setaside.Exists("/run/systemd/system") }
 
 func isUsualRunDir(dir string) bool {
-	return slices.Contains([]string{"/run/keepmesh", node.DefaultRunDir()}, filepath.Clean(dir))
+	return slices.Contains([]string{"/run/keepmesh", launch.DefaultRunDir()}, filepath.Clean(dir))
 }
 
 func findService(h *leave.Host, pid int) (leavingService, error) {
@@ -99,7 +99,7 @@ func (s *leavingService) stop(ctx context.Context, w io.Writer) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopTime)
 	defer cancel()
-	for node.Occupied(h.RunDir) || node.IsMeshInUse(h.MeshFile) {
+	for launch.Occupied(h.RunDir) || launch.IsMeshInUse(h.MeshFile) {
 		if !clock.Wait(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("a daemon still runs in %s", h.RunDir)
 		}
@@ -132,7 +132,7 @@ func hasText(src config.Source) bool {
 // startsWithoutFiles reports whether the unit starts at boot even without a configuration. The daemon would
 // then fail every second, whereas it idles with an empty file.
 func (s *leavingService) startsWithoutFiles() bool {
-	return s.unit == takeover.KeepalivedUnit && aside.Exists("/etc/sysconfig/keepalived")
+	return s.unit == takeover.KeepalivedUnit && setaside.Exists("/etc/sysconfig/keepalived")
 }
 
 // start runs the own file, which has only other addresses.
@@ -156,7 +156,7 @@ func inContainer(pid int) bool {
 	if hasSystemd() {
 		return false
 	}
-	if pid == 1 || os.Getpid() == 1 || aside.Exists("/run/.containerenv") {
+	if pid == 1 || os.Getpid() == 1 || setaside.Exists("/run/.containerenv") {
 		return true
 	}
 	first, _ := os.ReadFile("/proc/1/comm") // an unknown name matches none

@@ -13,8 +13,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 func removeCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/internal/service/host"
 )
 
 func TestJoinFindsTheTokenInTheOutputOfInvite(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/push/effects"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 func configCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/settings/translate"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 

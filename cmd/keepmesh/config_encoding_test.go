@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/confmerge"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/push/confmerge"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/push/configstore"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 const (
@@ -25,7 +25,7 @@ func showProbes(ctx context.Context, out io.Writer, c *client.Client, text *conf
 	ctx, cancel := context.WithCancel(ctx)
 	var polling sync.WaitGroup
 	polling.Go(func() {
-		hash, shown := inforce.TextHash(text), -1
+		hash, shown := configstore.TextHash(text), -1
 		for clock.Wait(ctx, probePoll) {
 			now, _ := c.Configs(ctx) // the request that the command waits for reports errors
 			for _, p := range now.Probes {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/versions"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // followPush is watchPush that ends with the addresses that have no holder.

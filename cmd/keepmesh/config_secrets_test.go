@@ -9,8 +9,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/push/effects"
 )
 
 func TestPlanInALogHasArgumentsOnlyOnRequest(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/confmerge"
 	"github.com/keepmesh/keepmesh/daemon/versions"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/push/confmerge"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // hasUnloadedEdit reports whether a node's file differs from the text that it runs in more than comments

@@ -7,8 +7,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/confmerge"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/push/confmerge"
 )
 
 func TestMergeRefusesEditsOfOnlySomeFiles(t *testing.T) {

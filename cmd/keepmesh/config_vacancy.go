@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 // firstHolderTime returns how long the result of a push waits for the first holders of new instances. That is

@@ -16,9 +16,9 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/push/configstore"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 func pendingCommand() *cobra.Command {
@@ -185,7 +185,7 @@ func versionText(cmd *cobra.Command, n uint64) (text *config.Bundle, nodeID stri
 	if files.DataDir == "" {
 		return nil, "", err
 	}
-	text, err = inforce.In(files.DataDir).Bundle(n)
+	text, err = configstore.In(files.DataDir).Bundle(n)
 	return text, files.NodeID, err
 }
 

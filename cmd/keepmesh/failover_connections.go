@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 // The counters of end_connections are polled after a move until they cover the listed connections.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/keepmesh/keepmesh/daemon/genhash"
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/genhash"
 )
 
 // noTimeLimit is the timeout of keepalived's genhash without --timeout.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/failover"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // maxHandoverLines is the number of instances up to which each gets a line. A longer list is summarised.

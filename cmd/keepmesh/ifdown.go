@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
+	"github.com/keepmesh/keepmesh/internal/service/host"
 )
 
 // ifdownTimeout is below the time after which the hook kills the command.
@@ -30,7 +30,7 @@ func ifdownCommand() *cobra.Command {
 			}
 			usual, _ := cmd.Flags().GetString("run-dir")
 			down := client.Ifdown{Interface: args[0], RemovesAddresses: removesAddresses(os.Getenv("METHOD"))}
-			return announceIfdown(cmd.Context(), node.RunDirsIn(usual), down)
+			return announceIfdown(cmd.Context(), launch.RunDirsIn(usual), down)
 		},
 	}
 	runDirFlag(cmd)

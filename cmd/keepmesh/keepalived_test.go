@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmesh/keepmesh/daemon/logsink"
+	"github.com/keepmesh/keepmesh/internal/util/logsink"
 )
 
 // Options that keepalived only warns about must not keep the service from starting.

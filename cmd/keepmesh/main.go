@@ -19,9 +19,9 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/logsink"
-	"github.com/keepmesh/keepmesh/daemon/restart"
+	"github.com/keepmesh/keepmesh/internal/process/guardian"
+	"github.com/keepmesh/keepmesh/internal/restart"
+	"github.com/keepmesh/keepmesh/internal/util/logsink"
 )
 
 func main() {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
 )
 
 // manPage is a manual page. Its Markdown is generated from the program's own tables.
@@ -107,7 +107,7 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 		"- `/usr/share/doc/keepmesh`: the operator's manual and examples\n" +
 		"\n# SEE ALSO\n\nmesh.conf(5), keepmesh-keywords(5), keepalived.conf(5)\n")
 	// In a network namespace the default run directory contains that namespace's number.
-	_, err := io.WriteString(w, strings.ReplaceAll(b.String(), node.DefaultRunDir(), "/run/keepmesh"))
+	_, err := io.WriteString(w, strings.ReplaceAll(b.String(), launch.DefaultRunDir(), "/run/keepmesh"))
 	return err
 }
 

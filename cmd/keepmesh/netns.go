@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/push/configstore"
 )
 
 // namespaceVariable tells the program that was executed again in which network namespace it is.
@@ -78,7 +78,7 @@ func earlyGlobals(meshFile, file, nodeID string) *config.Global {
 	if _, pushed := src.(*config.Bundle); pushed {
 		if opt.PushedTo, _ = config.LoadMesh(meshFile); opt.PushedTo != nil && !opt.PushedTo.PushedCommands.Restricted {
 			// mesh.conf may have lost the line to damage.
-			opt.PushedTo.PushedCommands = inforce.In(opt.PushedTo.DataDir).PushedCommands(config.PushedCommands{})
+			opt.PushedTo.PushedCommands = configstore.In(opt.PushedTo.DataDir).PushedCommands(config.PushedCommands{})
 		}
 	}
 	c, _ := config.Load(src, opt)
@@ -100,7 +100,7 @@ func activeSource(meshFile, file, nodeID string) (config.Source, string) {
 		return own, nodeID
 	}
 	src := own
-	if text, err := inforce.In(mesh.DataDir).Choose(file); err == nil {
+	if text, err := configstore.In(mesh.DataDir).Choose(file); err == nil {
 		src = text.Source
 		if mesh.Role == config.Witness && text.Mark.Version != 0 {
 			src = config.OwnFile(file) // it applies no namespace, address or path of a push
@@ -119,7 +119,7 @@ func readAs(src config.Source, meshFile, nodeID string) string {
 	if mesh == nil {
 		return ""
 	}
-	disk := inforce.In(mesh.DataDir)
+	disk := configstore.In(mesh.DataDir)
 	return config.ReadingID(src, mesh.NodeName, disk.ReadAs(), disk.Others()...)
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/push/configstore"
 )
 
 func TestEarlyKeywordsAreDetected(t *testing.T) {
@@ -27,13 +27,13 @@ func TestEarlyKeywordsAreDetected(t *testing.T) {
 
 func TestWitnessEntersNoPushedNamespace(t *testing.T) {
 	pushed := &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: "net_namespace blue\n"}}}
-	activate := func(j *inforce.Journal) error {
+	activate := func(j *configstore.Journal) error {
 		j.Version = 1
 		return nil
 	}
 	for role, want := range map[string]string{"voter": "blue", "witness": ""} {
 		dir := t.TempDir()
-		disk := inforce.In(dir)
+		disk := configstore.In(dir)
 		mesh := "mesh {\n cluster_name web\n bind 192.0.2.1\n data_dir " + dir + "\n role " + role + "\n}\n"
 		if err := errors.Join(os.WriteFile(dir+"/mesh.conf", []byte(mesh), 0o600), disk.Save(1, pushed), disk.Update(activate)); err != nil {
 			t.Fatal(err)

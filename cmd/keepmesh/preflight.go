@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/preflight"
-	"github.com/keepmesh/keepmesh/daemon/preflight/kernel"
+	"github.com/keepmesh/keepmesh/internal/lan"
+	"github.com/keepmesh/keepmesh/internal/operator/meshpreflight"
 )
 
 func preflightCommand() *cobra.Command {
@@ -120,7 +120,7 @@ func betweenTwo(ctx context.Context, own, other string, floating []string) (pref
 		}
 		port.VIPs = append(port.VIPs, vip)
 	}
-	return preflight.Pair(ctx, port, kernel.Lacks)
+	return preflight.Pair(ctx, port, meshpreflight.KernelLacks)
 }
 
 func interfaceOf(a netip.Addr) (string, error) {

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/process/control"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
 )
 
 func purgeCommand() *cobra.Command {
@@ -25,7 +25,7 @@ func purgeCommand() *cobra.Command {
 			"  keepmesh purge --ipvs      # also its virtual servers, which ends their connections",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// The daemon ran in that namespace, and its run directory is named after it.
-			var membership node.Membership
+			var membership launch.Membership
 			if mesh == "" {
 				mesh, membership = defaultMeshFor(cmd, file, nodeID)
 			}
@@ -37,20 +37,20 @@ func purgeCommand() *cobra.Command {
 			}
 			selectDaemon(cmd, file)
 			dir := runDir(cmd)
-			if node.Occupied(dir) {
+			if launch.Occupied(dir) {
 				return fmt.Errorf("a daemon is running in %s, so nothing was removed; stop it, and it cleans up by itself", dir)
 			}
-			if node.IsMeshInUse(mesh) {
+			if launch.IsMeshInUse(mesh) {
 				return fmt.Errorf("a running daemon uses the data_dir of %s, so nothing was removed; stop it, and it cleans up by itself", mesh)
 			}
-			if node.Preceded() {
+			if launch.Preceded() {
 				if os.Getenv("SERVICE_RESULT") == "success" {
 					return nil // the daemon was stopped while it waited, as in the trial of takeover
 				}
 				return errors.New("another daemon is still using the addresses; nothing was removed")
 			}
 			src, id := activeSource(mesh, file, nodeID)
-			n, err := node.PurgeText(src, id, dir, startsAgain(os.Getenv("SERVICE_RESULT")))
+			n, err := launch.PurgeText(src, id, dir, startsAgain(os.Getenv("SERVICE_RESULT")))
 			if n > 0 {
 				fmt.Fprintf(cmd.OutOrStdout(), "removed %d addresses, routes or rules\n", n)
 			}

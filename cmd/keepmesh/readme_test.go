@@ -35,8 +35,8 @@ func documents(t *testing.T) []document {
 	var all []document
 	for _, pattern := range []string{
 		"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md",
-		"lab/*.md", "lab/*/README.md", "daemon/sim/README.md", "vrrp/lease/README.md",
-		"*/DESIGN.md", "*/*/DESIGN.md", "daemon/*/*/DESIGN.md", "daemon/*/internal/*/DESIGN.md", "cmd/*/internal/*/DESIGN.md",
+		"lab/*.md", "lab/*/README.md", "internal/sim/README.md", "internal/fencing/lease/README.md",
+		"*/DESIGN.md", "*/*/DESIGN.md", "internal/*/*/DESIGN.md", "cmd/*/internal/*/DESIGN.md",
 	} {
 		names, err := filepath.Glob(filepath.Join(repository, pattern))
 		if err != nil || len(names) == 0 {

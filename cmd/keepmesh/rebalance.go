@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 func rebalanceCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
 )
 
 func reloadCommand() *cobra.Command {
@@ -73,7 +73,7 @@ func reloadThere(ctx context.Context, c *client.Client, runDir string) (client.R
 		switch {
 		case errors.Is(err, client.ErrNoReply) && !interrupted && ctx.Err() == nil:
 			interrupted, end = true, time.Now().Add(startTime)
-		case !errors.Is(err, client.ErrNoDaemon), time.Now().After(end), !interrupted && !node.Occupied(runDir):
+		case !errors.Is(err, client.ErrNoDaemon), time.Now().After(end), !interrupted && !launch.Occupied(runDir):
 			return r, err
 		}
 		time.Sleep(50 * time.Millisecond)

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
 )
 
 // commands are the top-level commands, by name.
@@ -105,13 +105,13 @@ const runDirUsage = "run directory of the daemon to contact"
 
 // runDirFlag adds the flag that every command needs to reach the daemon.
 func runDirFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().String("run-dir", node.DefaultRunDir(), runDirUsage)
+	cmd.PersistentFlags().String("run-dir", launch.DefaultRunDir(), runDirUsage)
 }
 
 func runDir(cmd *cobra.Command) string {
 	dir, _ := cmd.Flags().GetString("run-dir")
 	if dir != "" && !cmd.Flags().Changed("run-dir") {
-		return node.MainRunDir(dir) // another daemon may have started before the main one
+		return launch.MainRunDir(dir) // another daemon may have started before the main one
 	}
 	return dir
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
-	"github.com/keepmesh/keepmesh/daemon/guardian/sdnotify"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
+	"github.com/keepmesh/keepmesh/internal/util/sdnotify"
 )
 
 func runCommand() *cobra.Command {
-	var opt node.Options
+	var opt launch.Options
 	var log logOptions
 	var foregroundSyslog bool
 	cmd := &cobra.Command{
@@ -39,14 +39,14 @@ func runCommand() *cobra.Command {
 				err = reportRole(membership, opt.Log)
 			}
 			if err != nil {
-				return exitError{code: node.ExitFatal, text: err.Error()}
+				return exitError{code: launch.ExitFatal, text: err.Error()}
 			}
 			if opt.Manager, err = sdnotify.FromEnv(); err != nil {
 				opt.Log.Warn("cannot reach the service manager", "err", err)
 			}
 			if opt.RunDir == "" {
-				opt.PIDFile = node.DefaultRunDir() + "/keepmesh.pid"
-				opt.ChooseRunDir(node.DefaultRunDir(), membership.Role)
+				opt.PIDFile = launch.DefaultRunDir() + "/keepmesh.pid"
+				opt.ChooseRunDir(launch.DefaultRunDir(), membership.Role)
 			}
 			opt.Env = log.environ(opt.RunDir)
 			opt.PIDFile, opt.VRRPPIDFile, opt.ControlPIDFile = opt.RunDir+"/keepmesh.pid", opt.RunDir+"/vrrp.pid", opt.RunDir+"/cluster.pid"
@@ -55,8 +55,8 @@ func runCommand() *cobra.Command {
 				meshFile = "none"
 			}
 			opt.Log.Info("starting keepmesh", "version", version, "config", opt.ConfigFile, "mesh", meshFile)
-			if err := node.Run(opt); err != nil {
-				return exitError{code: node.ExitCode(err), text: err.Error()}
+			if err := launch.Run(opt); err != nil {
+				return exitError{code: launch.ExitCode(err), text: err.Error()}
 			}
 			return nil
 		},
@@ -64,7 +64,7 @@ func runCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVarP(&opt.ConfigFile, "file", "f", config.DefaultFile, "path of keepalived.conf")
 	f.StringVar(&opt.MeshFile, "mesh", "", "path of mesh.conf (default "+config.DefaultMeshFile+" if it exists; otherwise plain VRRP until the node joins a cluster)")
-	f.StringVar(&opt.RunDir, "run-dir", "", "directory of the API socket and pid files (default "+node.DefaultRunDir()+")")
+	f.StringVar(&opt.RunDir, "run-dir", "", "directory of the API socket and pid files (default "+launch.DefaultRunDir()+")")
 	f.StringVar(&opt.NodeID, "node", "", "node name for @id lines (default: node_name in mesh.conf, or the host name)")
 	f.BoolVarP(&log.Detail, "detail", "D", false, "log at debug level")
 	f.StringVar(&log.File, "log-file", "", "also log to FILE, FILE_vrrp and FILE_cluster, one for each process; the suffix goes before an extension")

@@ -17,10 +17,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/sim"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
-	"github.com/keepmesh/keepmesh/daemon/whatif"
+	"github.com/keepmesh/keepmesh/internal/sim"
+	"github.com/keepmesh/keepmesh/internal/sim/whatif"
 )
 
 func simulateCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // requestTimeout bounds a question to the daemon.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 const (

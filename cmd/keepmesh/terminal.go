@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // guardTerminal returns a writer that escapes control characters if f is a terminal. A pipe or a

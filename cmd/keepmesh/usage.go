@@ -17,9 +17,9 @@ import (
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // answerMisuse adds the usage and examples to errors about arguments, and makes an unknown

@@ -43,7 +43,7 @@ type Configs struct {
 
 // ProbeProgress is the progress of the probes before a push.
 type ProbeProgress struct {
-	Hash   string `json:"hash"`    // inforce.TextHash of the configuration
+	Hash   string `json:"hash"`    // configstore.TextHash of the configuration
 	Done   int    `json:"done"`    // addresses that have a result
 	Total  int    `json:"total"`   // addresses that need one
 	LeftMS int64  `json:"left_ms"` // estimated when Done last changed

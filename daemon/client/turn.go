@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // TurnCommand is a command that takes a node out of service. A cluster runs those one at a time, so

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
 )
 
 // The log is stored in two files of JSON lines. When the newer one is full, it replaces the older.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 func kept(t *testing.T, dir string) *Log {

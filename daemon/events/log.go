@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 const capacity = 4096 // how many events are in memory

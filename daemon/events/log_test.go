@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 func TestLogForgetsTheOldestOnly(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 )
 
 // checkRegressions fails if the last maintenance of another member seems to have broken a check there, so that

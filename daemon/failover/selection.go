@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/phrase"
-	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 )
 
 // This file finds the instances that an argument stands for. A name is local to a node, so different

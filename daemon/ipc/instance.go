@@ -93,7 +93,7 @@ type InstanceStatus struct {
 	Epoch    uint64       `json:"Epoch,omitempty"`   // of its lease; 0 without one
 	LeaseMS  int64        `json:"LeaseMS,omitempty"` // the time left on the lease
 	Leased   []netip.Addr `json:"Leased,omitempty"`  // the addresses that the lease covers
-	Mark     string       `json:"Mark,omitempty"`    // see [github.com/keepmesh/keepmesh/vrrp/meshspeaker.Speaker.LeasedAddresses]
+	Mark     string       `json:"Mark,omitempty"`    // see [github.com/keepmesh/keepmesh/internal/fencing.Speaker.LeasedAddresses]
 	// PromisedMS is how long a majority of the voters will refuse all these addresses to others,
 	// even if the holder may continue without them. It is negative if there is no such promise.
 	PromisedMS int64 `json:"PromisedMS,omitempty"`

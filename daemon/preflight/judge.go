@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // Report is the result of one node's tests. Nodes exchange it as JSON.

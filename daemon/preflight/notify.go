@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // NotifyTest is the result of `keepmesh preflight --notify`.

@@ -26,7 +26,7 @@ const pairRun = 1 // the run ID for two hosts that cannot agree on one
 
 // Pair tests the path between this host and another that runs Pair at the same time, until ctx
 // ends. Each packet echoes what its sender has received, so both hosts learn both directions.
-// kernelLacks is kernel.Lacks, which this package must not import.
+// kernelLacks is meshpreflight.KernelLacks, which this package must not import.
 func Pair(ctx context.Context, p Port, kernelLacks func() []string) (Verdict, error) {
 	own, other := p.Source.String(), p.Peers[0].String()
 	if p.Source.Is4() != p.Peers[0].Is4() {

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif/sockfilter"
+	"github.com/keepmesh/keepmesh/internal/util/sockfilter"
 )
 
 // Port is an interface that runs VRRP, with the peers' addresses on its LAN and the floating

@@ -70,7 +70,7 @@ func TestManualListsEveryKindOfAlarm(t *testing.T) {
 // A literal would bypass the severity in AlarmKinds.
 func TestDaemonBuildsAlarmsWithNewAlarm(t *testing.T) {
 	literal := regexp.MustCompile(`status\.Alarm\{[\s{]*[A-Z]\w*:`)
-	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
+	err := filepath.WalkDir("../../internal", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}

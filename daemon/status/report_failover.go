@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"github.com/keepmesh/keepmesh/vrrp/timing"
+	"github.com/keepmesh/keepmesh/internal/fencing/timing"
 )
 
 // Replaced is the failover time of an instance that uses a lease: how soon a silent holder is

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // Meant is like Named, but also finds an instance by an address that its holder does not have.

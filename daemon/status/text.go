@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/internal/phrase"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
-	"github.com/keepmesh/keepmesh/vrrp/veto"
+	"github.com/keepmesh/keepmesh/internal/fencing/lease"
+	"github.com/keepmesh/keepmesh/internal/fencing/veto"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // String returns the text, followed by the suggested command if there is one.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // People get the alarms merged and with the cause first. The page does the same in js/alarms.js.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 )
 
 // This file shortens the status for a terminal, where the verdict of a mass failure must not scroll away.

@@ -12,7 +12,7 @@ import (
 // Every suggested command comes from the table.
 func TestAdviceComesFromOneTable(t *testing.T) {
 	own := regexp.MustCompile(`status\.Alarm\{[^}]*Try: *(fmt\.|")|\.Try = (fmt\.|")`)
-	err := filepath.WalkDir("../control", func(name string, _ fs.DirEntry, err error) error {
+	err := filepath.WalkDir("../../internal", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // describe returns the failover time and what limits it: "2.4 s. lb1 stalled for 1.2 s on ...".

@@ -4,7 +4,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 

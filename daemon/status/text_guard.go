@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/phrase"
-	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 )
 
 // StopWarning says what would stop being served if a node stopped, as it may under maintenance. It

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // writeKeptConnections prints how complete each backup's copy of the connections is.

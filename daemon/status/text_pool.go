@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/phrase"
-	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 )
 
 // Loads formats the units that each node holds: "lb1 4, lb2 4".

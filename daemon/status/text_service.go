@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 

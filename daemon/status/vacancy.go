@@ -1,8 +1,8 @@
 package status
 
 import (
-	"github.com/keepmesh/keepmesh/internal/phrase"
-	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 )
 
 // Vacancy is an instance whose addresses have no known holder.

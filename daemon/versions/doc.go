@@ -2,5 +2,5 @@
 // and the running push, and the packed form of a version's files.
 //
 // daemon/client exposes these types, so this package must not import Raft. Package
-// daemon/control/versionlog stores them.
+// internal/push/versionlog stores them.
 package versions

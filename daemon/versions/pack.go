@@ -9,7 +9,7 @@ import (
 	"io"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 

@@ -17,7 +17,7 @@ import (
 	"unicode/utf8"
 )
 
-//go:generate go tool oapi-codegen -generate types,client -package main -o api.gen.go ../../daemon/control/web/openapi.json
+//go:generate go tool oapi-codegen -generate types,client -package main -o api.gen.go ../../internal/api/web/openapi.json
 
 func main() {
 	if len(os.Args) != 6 {

@@ -45,7 +45,7 @@ func subsetFlag[T ~string](chosen *[]T, name string, all []T) {
 }
 
 // ordinary compares the README's setups with default keepalived in the events of package compare. It
-// prints its own table. The events that need a virtual machine are in daemon/e2e/guest.
+// prints its own table. The events that need a virtual machine are in test/e2e/guest.
 func ordinary(ctx context.Context, b *bench, _ setup) {
 	events := slices.DeleteFunc(compare.Events(), func(e compare.Event) bool { return e.NeedsVM() || !b.fault.MatchString(e.Name) })
 	cases := compare.Cases(events, b.holders, b.topologies)

@@ -6,7 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/internal/util/sockets"
 )
 
 // NewServer starts an HTTP server on 127.0.0.1, with TLS if secure is set. Inside Test it listens on

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 	"github.com/keepmesh/keepmesh/lvs"
-	"github.com/keepmesh/keepmesh/netif/nlattr"
 )
 
 // attrs either encodes or decodes netlink attributes. Its methods list the attributes of each

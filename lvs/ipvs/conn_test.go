@@ -14,8 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 	"github.com/keepmesh/keepmesh/lvs"
-	"github.com/keepmesh/keepmesh/netif/nlattr"
 )
 
 func web() *lvs.Service {

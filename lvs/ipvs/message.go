@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/internal/util/nlattr"
 	"github.com/keepmesh/keepmesh/lvs"
-	"github.com/keepmesh/keepmesh/netif/nlattr"
 )
 
 // The numbers of <linux/genetlink.h> and <linux/ip_vs.h>.

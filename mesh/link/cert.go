@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/stricttls"
+	"github.com/keepmesh/keepmesh/internal/util/stricttls"
 )
 
 // Derived certificates are valid at any wall-clock time; the package documentation explains why.
@@ -232,7 +232,7 @@ func uriOf(cert *x509.Certificate) (cluster, uuid string, ok bool) {
 type Peer struct {
 	UUID string
 	Name string
-	Term uint64 // generation of its identity (see package tenure); 0 if not reported
+	Term uint64 // generation of its identity (see package clonecheck); 0 if not reported
 }
 
 // The generation is in the subject of a derived certificate, which is issued at every startup.

@@ -23,8 +23,8 @@ import (
 	"time"
 	"uuid"
 
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
 )
 
 // MaxName is the maximum length of a node or cluster name, in bytes.
@@ -152,7 +152,7 @@ func (id *Identity) SetKeys(key []byte, others ...[]byte) error {
 	return err
 }
 
-// Enter sets the generation of this identity (see package tenure) and raises the boot number above
+// Enter sets the generation of this identity (see package clonecheck) and raises the boot number above
 // boot, the highest that other nodes have seen. They ignore state with a lower number. Call it
 // before the identity is used, and call SetKeys afterwards.
 func (id *Identity) Enter(term, boot uint64) error {

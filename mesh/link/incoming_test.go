@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/internal/util/sockets"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 

@@ -11,7 +11,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
 )
 
 // stripBOM removes what editors and power failures leave in a text file: byte order marks, and the

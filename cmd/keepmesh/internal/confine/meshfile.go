@@ -8,7 +8,7 @@ import (
 	"regexp"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
 )
 
 // meshFile is a valid mesh.conf that root has written.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 	"github.com/keepmesh/keepmesh/lab"
 	"github.com/keepmesh/keepmesh/lab/script"
 )

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 	"github.com/keepmesh/keepmesh/lab"
 	"github.com/keepmesh/keepmesh/lab/script"
 )

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // File describes one export.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
 )
 
 // maxLinks is the kernel's limit for the links in one path.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/aside"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/util/setaside"
 )
 
 // Facts are everything that decides how a host leaves.
@@ -38,7 +38,7 @@ type Facts struct {
 func (h *Host) Facts(name string, s *status.Status) (f Facts, err error) {
 	dir, served := h.Mesh.DataDir, h.Served()
 	f = Facts{
-		Name: name, Status: s, HasMeshFile: aside.Exists(h.MeshFile),
+		Name: name, Status: s, HasMeshFile: setaside.Exists(h.MeshFile),
 		IsMember: h.IsMember(s), IsCopy: cluster.IsCopy(dir), WasSoleMember: cluster.IsSoleMember(dir),
 		HasDeparted: cluster.ServedAtDeparture(dir) != nil,
 		HasOwnFile:  h.HasOwnFile(), OwnFileCompetes: h.OwnFileCompetes(served),

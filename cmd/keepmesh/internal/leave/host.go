@@ -14,11 +14,11 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/internal/aside"
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
+	"github.com/keepmesh/keepmesh/internal/push/configstore"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/setaside"
 )
 
 // ErrNoCluster means that a host has no trace of a membership.
@@ -53,8 +53,8 @@ func Find(g Given) (*Host, error) {
 		return nil, fmt.Errorf("the daemon runs as an ordinary user and names %q as its mesh.conf; confirm that with --mesh FILE", h.MeshFile)
 	}
 	source := h.MeshFile
-	if !aside.Exists(source) {
-		source = aside.Latest(source) // an earlier attempt has come that far
+	if !setaside.Exists(source) {
+		source = setaside.Latest(source) // an earlier attempt has come that far
 	}
 	if err := h.loadMesh(source, &g.Daemon); err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func Find(g Given) (*Host, error) {
 		h.KeyFile = h.Mesh.EncryptKeyFile
 	}
 	user = cmp.Or(user, untrustedOwner(h.Mesh.DataDir))
-	h.OwnFile = cmp.Or(g.OwnFile, g.Daemon.OwnFile, node.MemberFile(h.Mesh.DataDir))
+	h.OwnFile = cmp.Or(g.OwnFile, g.Daemon.OwnFile, launch.MemberFile(h.Mesh.DataDir))
 	if user != nil && h.OwnFile != cmp.Or(g.OwnFile, config.DefaultFile) {
 		return nil, fmt.Errorf("the daemon runs as an ordinary user and names %q as its keepalived.conf; confirm that with --file FILE", h.OwnFile)
 	}
@@ -121,10 +121,10 @@ func mayTouch(user *syscall.Stat_t, path, usual string) bool {
 	return user == nil || path == usual || (owner != nil && owner.Uid == user.Uid)
 }
 
-func (h *Host) disk() inforce.Disk { return inforce.In(h.Mesh.DataDir).Beside(h.RunDir) }
+func (h *Host) disk() configstore.Disk { return configstore.In(h.Mesh.DataDir).Beside(h.RunDir) }
 
-func (h *Host) fences() inforce.FenceStore {
-	return inforce.FenceStore{MeshFile: h.MeshFile, RunDir: h.RunDir}
+func (h *Host) fences() configstore.FenceStore {
+	return configstore.FenceStore{MeshFile: h.MeshFile, RunDir: h.RunDir}
 }
 
 // ReadOnlyDir returns a directory of the configuration that is on a read-only file system, or "".

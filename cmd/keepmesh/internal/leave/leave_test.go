@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/internal/aside"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/push/configstore"
+	"github.com/keepmesh/keepmesh/internal/util/setaside"
 )
 
 func instance(vrid, address, more string) string {
@@ -37,9 +37,9 @@ func member(t *testing.T, own, pushed string) Given {
 		must(t, os.WriteFile(g.OwnFile, []byte(own), 0o600))
 	}
 	if pushed != "" {
-		disk := inforce.In(dir + "/data")
+		disk := configstore.In(dir + "/data")
 		must(t, disk.Save(1, &config.Bundle{Name: "a.conf", Files: []config.BundleFile{{Path: "a.conf", Text: pushed}}}))
-		must(t, disk.Update(func(j *inforce.Journal) error {
+		must(t, disk.Update(func(j *configstore.Journal) error {
 			j.Version = 1
 			return nil
 		}))
@@ -71,7 +71,7 @@ func TestRetire(t *testing.T) {
 			g := member(t, c.own, c.pushed)
 			obstacle := filepath.Join(g.RunDir, "fencing.json")
 			must(t, os.MkdirAll(obstacle+"/x", 0o700))
-			if find(t, g).Retire(io.Discard, false) == nil || !aside.Exists(g.MeshFile) {
+			if find(t, g).Retire(io.Discard, false) == nil || !setaside.Exists(g.MeshFile) {
 				t.Fatal("the first attempt has not failed")
 			}
 			must(t, os.RemoveAll(obstacle))
@@ -80,7 +80,7 @@ func TestRetire(t *testing.T) {
 				"keepalived.conf": c.stays, "keepalived.conf.former": !c.stays, "mesh.conf": false, "mesh.conf.former": true,
 				"key": false, "key.former": true, "data/raft": false, "data/raft.former": true, "data/config": false,
 			} {
-				if aside.Exists(filepath.Join(g.RunDir, name)) != want {
+				if setaside.Exists(filepath.Join(g.RunDir, name)) != want {
 					t.Errorf("%s exists: %t", name, !want)
 				}
 			}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/internal/cluster"
 )
 
 // Served identifies the addresses, virtual routers and virtual servers of the cluster.

@@ -9,10 +9,10 @@ import (
 	"syscall"
 
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/export"
-	"github.com/keepmesh/keepmesh/daemon/control/cluster"
-	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/aside"
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
+	"github.com/keepmesh/keepmesh/internal/util/setaside"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 // Retire sets the files of a stopped node aside. mesh.conf comes last, so that a start after any earlier
@@ -26,7 +26,7 @@ func (h *Host) Retire(w io.Writer, needsOwnFile bool) error {
 	if err == nil && h.OwnFileCompetes(served) {
 		err = moveAside(w, h.OwnFile)
 	}
-	if err == nil && needsOwnFile && !aside.Exists(h.OwnFile) {
+	if err == nil && needsOwnFile && !setaside.Exists(h.OwnFile) {
 		err = h.WriteOwnFile(w, "")
 	}
 	if err == nil {
@@ -77,12 +77,12 @@ func (h *Host) WriteOwnFile(w io.Writer, text string) error {
 	if previous, err := os.ReadFile(h.OwnFile); err == nil && string(previous) == text {
 		return nil
 	}
-	_, err := export.File{Path: h.OwnFile, Copy: aside.Next(h.OwnFile), Group: &h.DaemonGroup}.Write(w, []byte(text))
+	_, err := export.File{Path: h.OwnFile, Copy: setaside.Next(h.OwnFile), Group: &h.DaemonGroup}.Write(w, []byte(text))
 	return err
 }
 
 func moveAside(w io.Writer, path string) error {
-	target, err := aside.Move(path)
+	target, err := setaside.Move(path)
 	if target != "" {
 		fmt.Fprintf(w, "%s is now %s\n", termtext.Line(path), termtext.Line(filepath.Base(target)))
 	}

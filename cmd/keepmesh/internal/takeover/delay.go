@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
 // startupDelay returns for how long a daemon that starts now ignores adverts, and the keyword that

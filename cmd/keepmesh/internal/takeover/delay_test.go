@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 func TestTakeoverWaitsForTheStartupDelayInBothDirections(t *testing.T) {

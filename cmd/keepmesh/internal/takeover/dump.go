@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control/dump"
+	"github.com/keepmesh/keepmesh/internal/dump"
 )
 
 // Both daemons write their state in keepalived's format on SIGUSR1, which is the only interface that

@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/export"
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/aside"
+	"github.com/keepmesh/keepmesh/internal/util/setaside"
 )
 
 // exportForBack exports the active configuration if keepalived would not run it from its file. undo
@@ -89,8 +89,8 @@ func (t takeover) export(pushed pushedVersion, active *config.Config, file strin
 		return nil, nil
 	}
 	backup := file + time.Now().Format(".20060102-150405")
-	if aside.Exists(backup) {
-		backup = aside.Next(backup)
+	if setaside.Exists(backup) {
+		backup = setaside.Next(backup)
 	}
 	return export.File{Path: file, Copy: backup}.Write(t.out, text.Bytes())
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 const (
@@ -100,7 +100,7 @@ func (h *host) handle(program string, args ...string) (string, error) {
 	case program != "systemctl":
 		return "Keepalived v2.3.3 (03/30,2025)", nil
 	case args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready:
-		return "StatusText=" + node.Waits + "42", nil
+		return "StatusText=" + launch.Waits + "42", nil
 	}
 	hasAlias := h.exists(aliasLink) || h.exists(localAliasLink)
 	isAboutTheUnit := slices.Contains(args, KeepalivedUnit) || (hasAlias && slices.Contains(args, KeepmeshUnit))

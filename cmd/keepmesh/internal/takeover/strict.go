@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // Under vrrp_strict keepmesh always drops the traffic to the virtual addresses, but a keepalived may not:

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
 )
 
 // alone keeps a job from spreading to the units that require or conflict with its unit.
@@ -174,7 +174,7 @@ func (t takeover) trial(pid string) error {
 	for end := time.Now().Add(prepareTime); err == nil; time.Sleep(5 * time.Millisecond) {
 		said, err = t.systemctl("show", "--property=ActiveState,SubState,StatusText,Job", KeepmeshUnit)
 		switch {
-		case strings.Contains(said, node.Waits+pid):
+		case strings.Contains(said, launch.Waits+pid):
 			return nil
 		case err == nil && (!beginning().MatchString(said) || time.Now().After(end)):
 			err = errors.New("it did not become ready")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/process/guardian/launch"
 )
 
 // The units of the two daemons.
@@ -49,7 +49,7 @@ type Request struct {
 
 // Options are the parts of keepalived's command line that matter for a switch.
 type Options struct {
-	Node      node.Options
+	Node      launch.Options
 	NamesFile bool // -f is given
 	Namespace string
 	Ignored   []string // a sentence for each option that has no effect
@@ -67,7 +67,7 @@ func Run(ctx context.Context, r Request) error {
 	t := takeover{
 		out: r.Out, anyway: r.Anyway, binary: binary,
 		command: runProgram, parseOptions: r.ParseOptions,
-		after: node.StartAfter, hasIP: hostHasIP, observe: observeDaemon, ifKilled: systemctlIfKilled,
+		after: launch.StartAfter, hasIP: hostHasIP, observe: observeDaemon, ifKilled: systemctlIfKilled,
 		dumps: readDumps, answers: answersTCP,
 		pushed: func() (pushedVersion, error) { return activeVersion(ctx, r.Daemon) },
 		inspect: func(file, nodeID string, keepalived config.Release) []config.Problem {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // This file derives the drop-ins that make keepalived.service run keepmesh from the unit's own files.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/effects"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/push/configstore"
+	"github.com/keepmesh/keepmesh/internal/push/effects"
 )
 
 // requestTimeout limits the wait for the daemon.
@@ -54,7 +54,7 @@ func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error)
 	if m == nil {
 		return pushedVersion{}, nil
 	}
-	disk := inforce.In(m.DataDir)
+	disk := configstore.In(m.DataDir)
 	t, err := disk.Choose(config.DefaultFile)
 	if err != nil {
 		return pushedVersion{}, fmt.Errorf("cannot read the active configuration (%w); --anyway switches without comparing it", err)
