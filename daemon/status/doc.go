@@ -6,8 +6,8 @@
 // A report passes through three packages:
 //
 //	internal/cluster/peerstatus   collects a [Node] from each member
-//	internal/diagnose     combines them into a [Status], with its holders and alarms
-//	daemon/status               renders the result ([Status.Write], [Status.Explain])
+//	internal/diagnose             combines them into a [Status], with its holders and alarms
+//	daemon/status                 renders the result ([Status.Write], [Status.Explain])
 //
 // The package is pure: it does no I/O beyond the writers that it is given.
 package status

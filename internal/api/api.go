@@ -1,11 +1,3 @@
-// Package api serves the HTTP API and the status page, and decides who may use them.
-//
-//	api.sock     ──▶ file permissions, root or reader ───┐
-//	http_listen  ──▶ Host header, tokens, certificates ──┴─▶ parameters ──▶ turn ──▶ If-Match ──▶ audit ──▶ route
-//	the mesh port, authenticated by the link ──▶ routes for other members
-//
-// The package implements the routes for status, events, health checks and the key-value store.
-// Services add their own through Options. Package web has the page and the OpenAPI description.
 package api
 
 import (

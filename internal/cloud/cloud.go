@@ -1,12 +1,3 @@
-// Package cloud makes a cloud provider route each floating address to its holder.
-//
-//	vrrp process ──▶ Service ──▶ reassign.Machine, one for each instance or sync group
-//	gossip       ──▶         ◀── Move, Read, Yield
-//	                    └──────▶ provider.Provider, one for each backend
-//
-// The Machine decides, a Provider makes the calls, and the Service runs both. Nothing waits for
-// Raft or a disk. The Machine identifies nodes by name. Their IDs at the provider differ by
-// interface, and are exchanged through gossip.
 package cloud
 
 import (

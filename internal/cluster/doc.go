@@ -17,4 +17,19 @@
 //	lease_voters  the last known set of lease voters (memberfiles.go)
 //	cluster_name  the cluster that the Raft state belongs to (storedcluster.go)
 //	removed       marks a node that was removed from the cluster (removed.go)
+//
+// # Reading order
+//
+// DESIGN.md has the reasons, and docs/internals/architecture.md follows a join through the code.
+//
+//	manager.go, admission.go  the start of a mesh session
+//	member.go, voters.go      gossip, Raft and the voters of leases
+//	invite.go, enrol.go       a join, on the member and on the new node
+//	remove.go, recovery.go    removal, and recovery from a lost majority
+//	keyring.go, rotation.go   the cluster's keys
+//	clonecheck/               tells a node from a copy of it (pure)
+//	peerstatus/               collects the members' status reports
+//	syncgroups/               shares the sync groups of all nodes
+//	standalone/               holds addresses without a majority
+//	valuebackup/              puts the values of `cluster put` into a backup
 package cluster

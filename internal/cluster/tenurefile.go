@@ -18,7 +18,7 @@ import (
 )
 
 // tenureFile is the file in which a node records its own tenure and that of the others. Package
-// tenure uses it to decide which start of a node is legitimate. It is safe for concurrent use.
+// clonecheck uses it to decide which start of a node is legitimate. It is safe for concurrent use.
 type tenureFile struct {
 	path string
 	// terms is a copy of the other members' terms that can be read without blocking.

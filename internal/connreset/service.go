@@ -1,11 +1,3 @@
-// Package connreset implements end_connections: when an address moves, the old holder closes its
-// TCP sockets and the new holder makes the clients notice.
-//
-//	states, snapshots, calls of other nodes ──▶ ledger ──▶ run: sock_diag, ACK segments, calls
-//
-// Package connlist decides; this package connects it to the kernel and the mesh. One goroutine does all
-// kernel work, and nothing in the process waits for it. Lists name clients, so they stay in memory
-// and never reach logs, events, gossip or Raft.
 package connreset
 
 import (

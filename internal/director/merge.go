@@ -9,7 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
-// directorReports is the input of Merge.
+// directorReports is the input of mergeReports.
 type directorReports struct {
 	// Nodes has the report of the queried node first. Their Clocks are from about the same moment.
 	Nodes   []status.LVS

@@ -12,4 +12,11 @@
 // when it is unset.
 //
 // The package keeps no state and starts no goroutine, so it is safe for concurrent use.
+//
+// Read in this order:
+//
+//	dump.go   keepalived.data, whose sections are in global.go, instance.go and others
+//	check.go  the dump of virtual servers and their checks
+//	json.go   keepalived.json and keepalived.stats
+//	write.go  writes the files
 package dump

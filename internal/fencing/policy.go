@@ -15,10 +15,10 @@ import (
 //
 //	the holder             Quorum             Availability
 //	misses adverts         veto, then lease   veto
-//	misses quick messages  heir               pair
-//	has resigned           succession         succession
+//	misses quick messages  silentholder       pair
+//	has resigned           election           election
 //	does not exist         noholder.Lease      noholder.Unleased
-//	is not alone           lease, outdated    dispute, outdated
+//	is not alone           lease, outdated    twoholders, outdated
 type policy interface {
 	// refusesPreemption refuses a preemption before the veto is asked, and reports whether it did.
 	refusesPreemption(now vrrp.Instant, in *instance) bool

@@ -1,6 +1,3 @@
-// Package lan finds out by ARP and neighbour discovery which hosts on a LAN have an address, within
-// the control process's share of the budget of each port (ADR 20). This host does not hear its own
-// probes, so a reply comes from another one.
 package lan
 
 import (

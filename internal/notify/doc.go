@@ -17,4 +17,11 @@
 //
 // Threading: all methods are safe for concurrent use, and changes are reported in the order of the
 // calls.
+//
+// Read in this order:
+//
+//	notify.go              the Notifier, which reports one change
+//	sequence.go, fifo.go   scripts and FIFOs
+//	service.go, states.go  the service that feeds it with the states of the vrrp process
+//	mail/                  the mails of smtp_alert
 package notify

@@ -1,11 +1,3 @@
-// Package push distributes one configuration to all nodes of a cluster.
-//
-//	operator ──▶ push ──▶ the replicated log ──▶ lead, on the leader ──▶ orders to all nodes
-//	                                        └──▶ follow, on each node ──▶ disk ──▶ reload
-//
-// Every present node validates a push, and the Raft leader then rolls it out as package rollout
-// decides. A version on trial is stored on disk with a deadline (package configstore), so the guardian
-// rolls it back even if this service dies.
 package push
 
 import (

@@ -27,4 +27,10 @@
 // the attributes that a child inherits belong to the thread that forks. The
 // thread lives as long as the Executor; Close ends it after the last script
 // that has not been released.
+//
+// Read in this order:
+//
+//	command.go, security.go  what runs, and whether it may
+//	executor.go, run.go      starting a script, and its result
+//	fork.go, child.go        the forking thread and the child
 package script

@@ -1,7 +1,3 @@
-// Package settings defines the form in which a configuration reaches the vrrp and control
-// processes. It is already translated, so the vrrp process parses no text and holds only what it
-// needs. The control process also gets the text, to compare it with that of other nodes. The
-// guardian sends each generation in a memory file.
 package settings
 
 import (

@@ -14,4 +14,12 @@
 //
 // Each granted request lowers the sum of the squared loads divided by the weights, so moves come to
 // an end. The package is pure: it does no I/O and reads no clock.
+//
+// Read in this order:
+//
+//	node.go              units, levels and nodes
+//	planner.go           the Planner, with rules 1 to 3
+//	balance.go, move.go  the loads, and rule 4
+//
+// DESIGN.md has the guarantees and limits. Package spreader runs the Planner in the daemon.
 package spread

@@ -1,11 +1,3 @@
-// Package spreader runs the planner of package spread in the control process.
-//
-//	snapshots ──▶ Observe ──┐             ┌─▶ Override: the levels, for the vrrp process
-//	gossip ─────▶ Run ──────┴─▶ Planner ──┼─▶ Gossip: heirs and readiness, for the members
-//	                                      └─▶ /v1/node/give on the holder
-//
-// It stores nothing. A new process reads the levels from the first snapshot, and keeps them until
-// gossip gives a reason to change them.
 package spreader
 
 import (

@@ -1,8 +1,3 @@
-// Package stall keeps this node's stall history on disk and derives its failover time from it.
-//
-// A stall is a period in which the vrrp process did not run or was not heard, as when a VM is
-// paused. With failover_speed auto, a node that rarely stalls may be replaced sooner. Package
-// history has the rules; this package adds the clock and the file.
 package stall
 
 import (

@@ -16,4 +16,11 @@
 // Threading: the machines are plain values. Tracker, Files and Processes are safe for concurrent
 // use. Each calls its emit function from one goroutine, in order, and that function must not call
 // Apply or Close.
+//
+// Read in this order:
+//
+//	trackers.go             the service of the control process
+//	counter.go, tracker.go  scripts; urlcheck.go has the built-in checks
+//	files.go, processes.go  files and processes
+//	graceservice.go         defers and damps failures, as checks/grace decides
 package track

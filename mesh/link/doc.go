@@ -12,7 +12,7 @@
 // A node is identified by a UUID and a P-256 key. Both are created at first startup and stored in
 // one file with mode 0600 in the data directory. They never change, so addresses and names may.
 // Copying the file clones the node: a Listener rejects its own UUID from another host, and package
-// tenure decides which copy may run.
+// clonecheck decides which copy may run.
 //
 // # Certificates without an operator's CA
 //

@@ -2,7 +2,9 @@ package repotest
 
 import (
 	"maps"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +22,8 @@ var importable = []string{
 	// Parts of the engines.
 	"checks/bfd", "checks/bfd/udp", "checks/grace", "checks/probe", "checks/share", "lvs/ipvs", "lvs/ipvs/vmtest",
 	"netif/plan", "vrrp/senders", "vrrp/speaker", "vrrp/vrrptest",
+	// Only a package comment.
+	"daemon",
 	// The program.
 	"cmd/keepmesh",
 }
@@ -103,6 +107,26 @@ func TestFoldersFormNoCycle(t *testing.T) {
 	for _, folder := range slices.Sorted(maps.Keys(uses)) {
 		if !isDone[folder] {
 			visit([]string{folder}, nil)
+		}
+	}
+}
+
+func TestEveryFeatureHasAnOverview(t *testing.T) {
+	t.Chdir(root)
+	entries, err := os.ReadDir("internal")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		if !entry.IsDir() {
+			continue
+		}
+		name := filepath.Join("internal", entry.Name(), "doc.go")
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Errorf("%v; add a doc.go that says what the feature does, and in which order to read it", err)
+		} else if !strings.HasPrefix(string(text), "// Package "+entry.Name()+" ") {
+			t.Errorf("%s does not begin with the package comment; move that comment there", name)
 		}
 	}
 }

@@ -6,7 +6,7 @@
 //
 // A Speaker sends and receives adverts, and has its Host add, remove and announce addresses. It
 // implements plain VRRP. All that a cluster adds is behind the Mesh interface, which package
-// meshspeaker implements.
+// fencing implements.
 //
 // # Concurrency and timing
 //

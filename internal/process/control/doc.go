@@ -6,7 +6,7 @@
 //	     ◀──Tracker, Wire, Ask─────       ◀── trackers, cluster, API
 //	guardian ──Prepare, Commit, Dump, Stop──▶
 //
-// The features live in the packages below this one. This package starts, wires and stops them:
+// Each feature has its own folder below internal. This package starts, wires and stops them:
 // services.go has the list. A new feature is a package that uses host.Host, or a narrower interface
 // of its own, and returns a [host.Service], and one entry in that list. Several files here still have
 // an adapter that subscribes a feature and holds the whole process.

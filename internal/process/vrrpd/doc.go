@@ -5,7 +5,7 @@
 //
 //	guardian ──control──▶ ┌──────────────────────────────┐
 //	                      │ one loop, one goroutine      │──▶ netif: addresses, GARP
-//	control ◀──events───▶ │ meshspeaker, Router, gate    │◀── netif: links, addresses
+//	control ◀──events───▶ │ fencing, Router, gate        │◀── netif: links, addresses
 //	                      └──────────────────────────────┘
 //
 // If the guardian dies (end of file on the control socket), the process stops in order: it resigns
