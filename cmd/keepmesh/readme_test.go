@@ -36,7 +36,7 @@ func documents(t *testing.T) []document {
 	for _, pattern := range []string{
 		"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md",
 		"lab/*.md", "lab/*/README.md", "internal/sim/README.md", "internal/fencing/lease/README.md",
-		"*/DESIGN.md", "*/*/DESIGN.md", "internal/*/*/DESIGN.md", "cmd/*/internal/*/DESIGN.md",
+		"*/DESIGN.md", "*/*/DESIGN.md", "internal/*/*/DESIGN.md", "internal/*/*/*/DESIGN.md", "cmd/*/internal/*/DESIGN.md",
 	} {
 		names, err := filepath.Glob(filepath.Join(repository, pattern))
 		if err != nil || len(names) == 0 {
