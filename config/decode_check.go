@@ -147,7 +147,7 @@ func (d *decoder) hexString(s *stmt, wild bool, to *string) {
 		digits += "xX"
 	}
 	var out strings.Builder
-	for _, word := range strings.Fields(strings.Join(s.words(), " ")) {
+	for word := range strings.FieldsSeq(strings.Join(s.words(), " ")) {
 		if strings.Trim(word, digits) != "" {
 			d.failAt(s, s.args[0], "is not hexadecimal", "two digits for each byte")
 			return
@@ -206,7 +206,7 @@ func httpProtocol(f field[string]) codec {
 func sniName(d *decoder, _ *stmt, t Token) { d.chk.HTTP.SNI, d.chk.HTTP.SNIName = true, t.Text }
 
 func beginURL(d *decoder, s *stmt) {
-	d.url = &URL{Block: Block{Pos: s.key.Pos}}
+	d.url = &URL{Pos: s.key.Pos}
 	d.opened = &d.url.Block
 }
 

@@ -10,7 +10,7 @@ import (
 
 func beginInstance(d *decoder, s *stmt) {
 	d.group = nil
-	d.inst = &Instance{Block: Block{Pos: s.key.Pos}, UnicastTTL: -1, Accept: true}
+	d.inst = &Instance{Pos: s.key.Pos, UnicastTTL: -1, Accept: true}
 	if d.held == nil || len(d.held) > 64 {
 		d.held = map[heldOn]Pos{}
 	}
@@ -263,7 +263,7 @@ func beginSyncGroup(d *decoder, s *stmt) {
 	if !d.ownName(s, "") {
 		return
 	}
-	d.group = &SyncGroup{Block: Block{Pos: s.key.Pos}, Name: nameOf(s.args[0].Text)}
+	d.group = &SyncGroup{Pos: s.key.Pos, Name: nameOf(s.args[0].Text)}
 	d.opened = &d.group.Block
 	d.cfg.SyncGroups = append(d.cfg.SyncGroups, d.group)
 }

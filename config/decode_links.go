@@ -176,7 +176,7 @@ func beginTrackGroup(d *decoder, s *stmt) {
 	if !d.ownName(s, ", this one is ignored") {
 		return
 	}
-	d.tg = &TrackGroup{Name: s.args[0].Text, Block: Block{Pos: s.key.Pos}}
+	d.tg = &TrackGroup{Name: s.args[0].Text, Pos: s.key.Pos}
 	d.opened = &d.tg.Block
 	d.cfg.TrackGroups = append(d.cfg.TrackGroups, d.tg)
 }
@@ -191,7 +191,7 @@ func refs(list field[[]Ref]) setter {
 }
 
 func beginGARPGroup(d *decoder, s *stmt) {
-	d.garp = &GARPGroup{Block: Block{Pos: s.key.Pos}}
+	d.garp = &GARPGroup{Pos: s.key.Pos}
 	d.opened = &d.garp.Block
 	d.cfg.GARPGroups = append(d.cfg.GARPGroups, d.garp)
 }
@@ -244,6 +244,6 @@ func beginSSL(d *decoder, s *stmt) {
 	if first := d.cfg.SSL; first != nil {
 		d.warn(s, "is given twice, this one is used", "first at "+first.Pos.String())
 	}
-	d.cfg.SSL = &SSL{Block: Block{Pos: s.key.Pos}}
+	d.cfg.SSL = &SSL{Pos: s.key.Pos}
 	d.opened = &d.cfg.SSL.Block
 }

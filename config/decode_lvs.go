@@ -11,7 +11,7 @@ import (
 )
 
 func beginServer(d *decoder, s *stmt) {
-	v := &VirtualServer{Block: Block{Pos: s.key.Pos}, Quorum: 1, Weight: 1}
+	v := &VirtualServer{Pos: s.key.Pos, Quorum: 1, Weight: 1}
 	d.vs = v
 	v.name = strings.Join(s.words(), " ")
 	d.skip = true
@@ -288,7 +288,7 @@ func endRealServer(d *decoder) {
 }
 
 func beginServerGroup(d *decoder, s *stmt) {
-	d.vsg = &VirtualServerGroup{Block: Block{Pos: s.key.Pos}}
+	d.vsg = &VirtualServerGroup{Pos: s.key.Pos}
 	d.vsg.Name = d.begin(s, &d.vsg.Block)
 	if len(s.args) > 1 {
 		d.problemAt(s.args[1].Pos, Error, MissingArgument, s.kw.Name, "has more than one name", "virtual_server_group NAME { ... }")

@@ -111,7 +111,7 @@ func (d *decoder) checkEarly() {
 }
 
 func beginScript(d *decoder, s *stmt) {
-	d.scr = &Script{Block: Block{Pos: s.key.Pos}, Interval: time.Second, Rise: 1, Fall: 1}
+	d.scr = &Script{Pos: s.key.Pos, Interval: time.Second, Rise: 1, Fall: 1}
 	d.scr.Name = nameOf(d.begin(s, &d.scr.Block))
 }
 
@@ -202,7 +202,7 @@ func keep[T any](d *decoder, list *[]*T, x *T, kind, name string, at Pos) {
 }
 
 func beginProcess(d *decoder, s *stmt) {
-	d.proc = &TrackProcess{Block: Block{Pos: s.key.Pos}, Quorum: 1, QuorumMax: math.MaxInt}
+	d.proc = &TrackProcess{Pos: s.key.Pos, Quorum: 1, QuorumMax: math.MaxInt}
 	d.proc.Name = nameOf(d.begin(s, &d.proc.Block))
 }
 
@@ -273,7 +273,7 @@ func processQuorumMax(d *decoder, s *stmt, t Token) {
 }
 
 func beginTrackFile(d *decoder, s *stmt) {
-	d.tf = &TrackFile{Block: Block{Pos: s.key.Pos}, Weight: 1}
+	d.tf = &TrackFile{Pos: s.key.Pos, Weight: 1}
 	d.tf.Name = nameOf(d.begin(s, &d.tf.Block))
 }
 
@@ -314,7 +314,7 @@ func endTrackFile(d *decoder) {
 
 func beginBFD(d *decoder, s *stmt) {
 	d.bfd = &BFD{
-		Block: Block{Pos: s.key.Pos}, MinRx: 10 * time.Millisecond, MinTx: 10 * time.Millisecond,
+		Pos: s.key.Pos, MinRx: 10 * time.Millisecond, MinTx: 10 * time.Millisecond,
 		IdleTx: time.Second, Multiplier: 5,
 	}
 	d.bfd.Name = nameOf(d.begin(s, &d.bfd.Block))

@@ -92,7 +92,7 @@ while read -r f; do timeout -s KILL ` + fmt.Sprint(timeout.Seconds()) + ` keepal
 		if r.code, err = strconv.Atoi(strings.TrimSpace(string(code))); err != nil {
 			t.Fatal(err)
 		}
-		for _, line := range bytes.Split(said, []byte("\n")) {
+		for line := range bytes.SplitSeq(said, []byte("\n")) {
 			m := reported.FindSubmatch(line)
 			if m == nil || len(m[1]) > 0 && filepath.Base(string(m[1])) != name {
 				continue

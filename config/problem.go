@@ -172,14 +172,15 @@ func (p Problem) AsKeepalived() string {
 
 // text joins the non-empty parts, and appends the hint and the include chain.
 func (p Problem) text(parts ...string) string {
-	text := strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ": ")
+	var text strings.Builder
+	text.WriteString(strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ": "))
 	if p.Hint != "" {
-		text += " (" + p.Hint + ")"
+		text.WriteString(" (" + p.Hint + ")")
 	}
 	for i, c := range p.Chain {
-		text += [...]string{", from ", ", "}[min(i, 1)] + c.String()
+		text.WriteString([...]string{", from ", ", "}[min(i, 1)] + c.String())
 	}
-	return text
+	return text.String()
 }
 
 // Worst returns the highest severity among the problems, or Note if there are none. It is the exit

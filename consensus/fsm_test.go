@@ -10,7 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func rev(n uint64) *uint64 { return &n }
+//go:fix inline
+func rev(n uint64) *uint64 { return new(n) }
 
 func TestApply(t *testing.T) {
 	base, _ := Apply(State{}, Command{Version: 1, Op: OpPut, Key: "a", Value: []byte("1")})
@@ -74,7 +75,7 @@ func TestSnapshotsRestoreTheSameStateAnywhereInTheLog(t *testing.T) {
 	for range 300 {
 		c := Command{Version: 1, Op: []Op{OpPut, OpPut, OpDelete, OpGet}[rng.IntN(4)], Key: fmt.Sprintf("k%d", rng.IntN(8)), Value: []byte{byte(rng.IntN(256))}}
 		if rng.IntN(3) == 0 {
-			c.Expect = rev(uint64(rng.IntN(20)))
+			c.Expect = new(uint64(rng.IntN(20)))
 		}
 		log = append(log, c)
 	}

@@ -100,7 +100,7 @@ func TestHeartbeatChangesTheTermOnlyInTheMainLoop(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		from, to := []byte(successor.trans.LocalAddr()), leader.trans.LocalAddr()
-		heartbeat := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: from, Addr: from}, Term: term + 1}
+		heartbeat := raft.AppendEntriesRequest{ProtocolVersion: raft.ProtocolVersionMax, ID: from, Addr: from, Term: term + 1}
 		var reply raft.AppendEntriesResponse
 		if err := successor.trans.AppendEntries(raft.ServerID(to), to, &heartbeat, &reply); err != nil {
 			t.Fatal(err)

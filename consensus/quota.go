@@ -80,7 +80,7 @@ func (n *Node) submit(ctx context.Context, inst *instance, c *Command, raw []byt
 	release, fits := n.reserve(&inst.quota, c)
 	if !fits {
 		// The index lets the writer's node catch up, so that it reports the current size.
-		return nil, answer{Result: Result{Outcome: full}, Index: n.state.Load().Index}
+		return nil, answer{Outcome: full, Index: n.state.Load().Index}
 	}
 	return reserving{inst.raft.Apply(raw, timeout), release}, answer{}
 }

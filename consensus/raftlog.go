@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -35,13 +36,14 @@ func (l *raftLogger) Log(raftLevel hclog.Level, msg string, args ...any) {
 	if !l.log.Enabled(context.Background(), level) {
 		return
 	}
-	key := level.String() + msg
+	var key strings.Builder
+	key.WriteString(level.String() + msg)
 	for i := 0; i+1 < len(args); i += 2 {
 		if args[i] == "peer" || args[i] == "server-id" {
-			key += fmt.Sprint(args[i+1])
+			key.WriteString(fmt.Sprint(args[i+1]))
 		}
 	}
-	if ok, repeats := l.quiet.Allow(key); ok {
+	if ok, repeats := l.quiet.Allow(key.String()); ok {
 		if repeats > 0 {
 			args = append(args[:len(args):len(args)], "repeats", repeats)
 		}

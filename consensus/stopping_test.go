@@ -19,7 +19,7 @@ func scene(expect int, text string) *planInput {
 		state:  State{Cluster: Cluster{ID: "us"}, Nodes: map[string]NodeRecord{}, Removed: map[string]bool{}},
 		roster: Roster{Stopping: map[string]uint64{}}, away: map[string]time.Duration{}, replaceAfter: 30 * time.Second, wall: time.Unix(1000, 0),
 	}
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		server := strings.TrimRight(word, "!-xX")
 		peer := voter(strings.TrimPrefix(server, "~"), expect, formed("us"), ready, started(5))
 		if peer.Name == "w" || peer.Name == "v" {

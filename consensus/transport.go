@@ -31,7 +31,7 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *ra
 	if r := t.raft.Load(); heartbeat && !gone && r != nil && suffrage(r, id) == raft.Nonvoter {
 		// Do not copy the header's slices. Raft decodes the next reply into this struct and reuses
 		// the request's header for the next heartbeat.
-		*a = raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: q.ProtocolVersion}, Term: q.Term, Success: true}
+		*a = raft.AppendEntriesResponse{ProtocolVersion: q.ProtocolVersion, Term: q.Term, Success: true}
 		return nil
 	}
 	shorten(q)
@@ -83,7 +83,7 @@ func suffrage(r *raft.Raft, id raft.ServerID) raft.ServerSuffrage {
 
 func newTransport(t *raft.NetworkTransport, floor Floor, done <-chan struct{}) *transport {
 	x := &transport{
-		inbox: inbox{NetworkTransport: t, calls: make(chan raft.RPC), acknowledged: make(chan raft.RPC, 1), done: done},
+		NetworkTransport: t, calls: make(chan raft.RPC), acknowledged: make(chan raft.RPC, 1), done: done,
 		floor: floor,
 	}
 	go x.run(x.guard)
@@ -95,7 +95,7 @@ func newTransport(t *raft.NetworkTransport, floor Floor, done <-chan struct{}) *
 func (t *transport) campaign(done <-chan struct{}) {
 	answer := make(chan raft.RPCResponse, 1)
 	select {
-	case t.calls <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: answer}:
+	case t.calls <- raft.RPC{Command: &raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax}, RespChan: answer}:
 		select {
 		case <-answer:
 		case <-done:

@@ -57,7 +57,7 @@ func testUnreachableObserverGetsHeartbeats(t *testing.T) {
 	// Raft decodes the next response into this one's memory and keeps using the request's header.
 	// If the two shared memory, a server that later becomes a voter would be told that it is the
 	// leader.
-	q, a := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("a"), Addr: []byte("a@a")}}, raft.AppendEntriesResponse{}
+	q, a := raft.AppendEntriesRequest{ID: []byte("a"), Addr: []byte("a@a")}, raft.AppendEntriesResponse{}
 	if err := x.AppendEntries("o", "o@o", &q, &a); err != nil {
 		t.Error(err)
 	}

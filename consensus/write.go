@@ -355,9 +355,9 @@ func (n *Node) serveForward(conn net.Conn) {
 	a := answer{Retry: true}
 	var c Command
 	if err := json.Unmarshal(raw, &c); err != nil || c.Version > CommandVersion {
-		a = answer{Result: Result{Outcome: Unknown}}
+		a = answer{Outcome: Unknown}
 	} else if (c.Op == OpPut || c.Op == OpDelete) && c.Expect == nil && n.cfg.Guarded(c.Key) {
-		a = answer{Result: Result{Outcome: Invalid}}
+		a = answer{Outcome: Invalid}
 	} else if inst, err := n.running(); err == nil && inst.raft.State() == raft.Leader {
 		if a, err = n.applyHere(ctx, inst, &c, raw); err != nil {
 			a = answer{Err: err.Error()}

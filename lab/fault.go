@@ -132,14 +132,15 @@ func (l *Lab) filter(ctx context.Context, what string, paths []Path, matches ...
 	}
 	table := fmt.Sprintf("fault%d", l.faultSeq.Add(1))
 	err := script.Attempt(func() {
-		rules := fmt.Sprintf("table bridge %s {\n chain c {\n  type filter hook forward priority 0; policy accept;\n", table)
+		var rules strings.Builder
+		rules.WriteString(fmt.Sprintf("table bridge %s {\n chain c {\n  type filter hook forward priority 0; policy accept;\n", table))
 		for _, p := range paths {
 			sides := script.Must(l.portMatch(p))
 			for _, m := range matches {
-				rules += fmt.Sprintf("  %s %s counter drop\n", sides, m)
+				rules.WriteString(fmt.Sprintf("  %s %s counter drop\n", sides, m))
 			}
 		}
-		script.Check(l.nft(ctx, rules+" }\n}\n"))
+		script.Check(l.nft(ctx, rules.String()+" }\n}\n"))
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)

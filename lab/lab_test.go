@@ -326,7 +326,7 @@ func TestKilledLabTakesItsHostsAlong(t *testing.T) {
 		t.Fatal(err)
 	}
 	var pids []int
-	for _, f := range strings.Fields(line) {
+	for f := range strings.FieldsSeq(line) {
 		pid, err := strconv.Atoi(f)
 		if err != nil {
 			t.Fatalf("the helper said %q", line)

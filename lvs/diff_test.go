@@ -20,11 +20,10 @@ func tables() *rapid.Generator[*lvs.Table] {
 			if !rapid.Bool().Draw(t, "service") {
 				continue
 			}
-			e := lvs.Entry{Service: lvs.Service{
+			e := lvs.Entry{
 				Key:       lvs.AddrKey(lvs.TCP, addr("10.0.0.1"), 80+port),
 				Scheduler: rapid.SampledFrom([]string{"rr", "wlc"}).Draw(t, "scheduler"),
-				Netmask:   0xffffffff,
-			}}
+				Netmask:   0xffffffff}
 			for n := range byte(6) {
 				if rapid.Bool().Draw(t, "dest") {
 					e.Dests = append(e.Dests, lvs.Dest{

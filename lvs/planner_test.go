@@ -267,7 +267,7 @@ func TestHysteresisIsADeadBand(t *testing.T) {
 	}
 	b.start(cfg)
 	quorum := func(a []lvs.Action) (out string) {
-		for _, line := range strings.Split(render(a), "\n") {
+		for line := range strings.SplitSeq(render(a), "\n") {
 			if strings.HasPrefix(line, "VS") {
 				out += line
 			}

@@ -89,8 +89,7 @@ func TestErrorAffectsOnlyItsAddress(t *testing.T) {
 	}
 	var got []error
 	for _, err := range k.AddAddresses(addrs) {
-		var errno unix.Errno
-		if errors.As(err, &errno) {
+		if errno, ok := errors.AsType[unix.Errno](err); ok {
 			err = errno
 		}
 		got = append(got, err)

@@ -216,7 +216,7 @@ func TestTsharkFindsNothingWrong(t *testing.T) {
 		"-e", "icmpv6.nd.na.flag.o", "-e", "ipv6.hlim", "-e", "_ws.expert.message").Output()
 	require(t, "needs a tshark that reads files", err)
 	var got []string
-	for _, line := range strings.Split(strings.TrimSpace(string(out)), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(string(out)), "\n") {
 		line = strings.ReplaceAll(line, "True", "1") // as newer versions print a flag
 		got = append(got, strings.Join(strings.Fields(line), " "))
 	}

@@ -84,7 +84,7 @@ func NewFirewall(tables Tables) (*Firewall, error) {
 	}
 	f := &Firewall{conn: c, names: names, name: tables.Name, priority: tables.Priority}
 	for i, family := range []uint8{unix.NFPROTO_IPV4, unix.NFPROTO_IPV6} {
-		f.families[i] = firewallFamily{nfTable: nfTable{conn: c, family: family, name: tables.Name, counts: tables.Counters}, blocked: map[blockedAddress]int{}}
+		f.families[i] = firewallFamily{conn: c, family: family, name: tables.Name, counts: tables.Counters, blocked: map[blockedAddress]int{}}
 	}
 	return f, nil
 }

@@ -300,8 +300,8 @@ func TestGateIsRestored(t *testing.T) {
 	greedy := func(t *testing.T, side int) {
 		t.Helper()
 		if err := netlink.FilterAdd(&netlink.BpfFilter{
-			FilterAttrs: netlink.FilterAttrs{LinkIndex: indexOf(t, "eth0"), Parent: directions[side], Handle: 1, Priority: 1, Protocol: unix.ETH_P_ALL},
-			Fd:          pass.FD(), Name: "greedy", DirectAction: true,
+			LinkIndex: indexOf(t, "eth0"), Parent: directions[side], Handle: 1, Priority: 1, Protocol: unix.ETH_P_ALL,
+			Fd: pass.FD(), Name: "greedy", DirectAction: true,
 		}); err != nil {
 			t.Fatal(err)
 		}

@@ -58,7 +58,7 @@ func (g *Gate) addFilters(index int, place string, known bool) error {
 
 func clsact(index int) *netlink.GenericQdisc {
 	return &netlink.GenericQdisc{
-		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}, QdiscType: "clsact",
+		LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT, QdiscType: "clsact",
 	}
 }
 
@@ -98,8 +98,8 @@ func (g *Gate) filter(index, side int, made bool) error {
 		return nil
 	}
 	now := &netlink.BpfFilter{
-		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: directions[side], Handle: 1, Priority: pref, Protocol: unix.ETH_P_ALL},
-		Fd:          g.programs[side].FD(), Name: gateNameOf(g.id), DirectAction: true,
+		LinkIndex: index, Parent: directions[side], Handle: 1, Priority: pref, Protocol: unix.ETH_P_ALL,
+		Fd: g.programs[side].FD(), Name: gateNameOf(g.id), DirectAction: true,
 	}
 	if !made {
 		now.ClassId = guest
@@ -119,7 +119,7 @@ func (g *Gate) filter(index, side int, made bool) error {
 
 // filters lists the filters of one direction in the order in which the kernel runs them.
 func filters(index, side int) ([]netlink.Filter, error) {
-	link := &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: index}}
+	link := &netlink.GenericLink{Index: index}
 	list, err := complete(func() ([]netlink.Filter, error) { return netlink.FilterList(link, directions[side]) })
 	if errors.Is(err, unix.ENODEV) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
 		return nil, nil // no such interface, or no qdisc for filters

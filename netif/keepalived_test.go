@@ -93,12 +93,12 @@ var referenceRules = []reference[Rule]{
 	{"to 10.1.1.1 tos 16 table 100 priority 506", Rule{To: prefix("10.1.1.1/32"), TOS: 16, Table: 100, Priority: 506}},
 	{"fwmark 8/15 table 101 priority 507", Rule{Mark: 8, Mask: 15, Table: 101, Priority: 507}},
 	{"from 10.9.0.103 ipproto tcp sport 1000-2000 dport 80-81 table 100 priority 509", Rule{From: prefix("10.9.0.103/32"), Table: 100, Priority: 509,
-		Selector: Selector{IPProto: 6, SPort: [2]uint16{1000, 2000}, DPort: [2]uint16{80, 81}}}},
+		IPProto: 6, SPort: [2]uint16{1000, 2000}, DPort: [2]uint16{80, 81}}},
 	{"from 10.9.0.104 uidrange 5-9 table 100 priority 510", Rule{From: prefix("10.9.0.104/32"), Table: 100, Priority: 510,
-		Selector: Selector{UIDs: [2]uint32{5, 9}, HasUIDs: true}}},
-	{"from 10.9.0.105 tunnel-id 77 table 100 priority 511", Rule{From: prefix("10.9.0.105/32"), Table: 100, Priority: 511, Selector: Selector{TunnelID: 77}}},
+		UIDs: [2]uint32{5, 9}, HasUIDs: true}},
+	{"from 10.9.0.105 tunnel-id 77 table 100 priority 511", Rule{From: prefix("10.9.0.105/32"), Table: 100, Priority: 511, TunnelID: 77}},
 	{"from 10.9.0.106 suppress_ifgroup 4 table 100 priority 512", Rule{From: prefix("10.9.0.106/32"), Table: 100, Priority: 512,
-		Selector: Selector{Suppress: SuppressIfs{4, true}}}},
+		Suppress: SuppressIfs{4, true}}},
 	{"from 10.9.0.103 goto 600 priority 508", Rule{From: prefix("10.9.0.103/32"), Action: unix.FR_ACT_GOTO, Goto: 600, Priority: 508}},
 }
 

@@ -163,7 +163,7 @@ func (l *lan) awaitCarrier(dev string) {
 func (l *lan) awaitIPv6() {
 	l.t.Helper()
 	await := func() {
-		for _, word := range strings.Fields(ip(l.t, "-6 -brief addr show up")) {
+		for word := range strings.FieldsSeq(ip(l.t, "-6 -brief addr show up")) {
 			p, err := netip.ParsePrefix(word)
 			if err != nil {
 				continue // the name or state of an interface

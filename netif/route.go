@@ -255,7 +255,7 @@ func (r Route) encodeRest(attr func(int, []byte)) {
 }
 
 func (r Route) header() *nl.RtMsg {
-	msg := &nl.RtMsg{RtMsg: unix.RtMsg{
+	msg := &nl.RtMsg{
 		Family:   unix.AF_INET,
 		Dst_len:  uint8(max(r.Dst.Bits(), 0)),
 		Src_len:  uint8(max(r.From.Bits(), 0)),
@@ -263,8 +263,7 @@ func (r Route) header() *nl.RtMsg {
 		Table:    unix.RT_TABLE_MAIN,
 		Scope:    uint8(r.Scope),
 		Protocol: uint8(cmp.Or(r.Proto, ProtocolKeepalived)),
-		Type:     uint8(cmp.Or(r.Type, unix.RTN_UNICAST)),
-	}}
+		Type:     uint8(cmp.Or(r.Type, unix.RTN_UNICAST))}
 	if r.Is6() {
 		msg.Family = unix.AF_INET6
 	}
@@ -324,7 +323,7 @@ func gateway(via netip.Addr, fam int) (int, []byte) {
 func (k *Kernel) encodeNextHops(hops []NextHop, fam int, indexes map[string]int) ([]byte, error) {
 	var out []byte
 	for _, h := range hops {
-		hop := nl.RtNexthop{RtNexthop: unix.RtNexthop{Hops: uint8(max(h.Weight, 1) - 1)}}
+		hop := nl.RtNexthop{Hops: uint8(max(h.Weight, 1) - 1)}
 		if h.OnLink {
 			hop.Flags |= unix.RTNH_F_ONLINK
 		}

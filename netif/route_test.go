@@ -16,7 +16,7 @@ import (
 func ourRoutes(t *testing.T, family string) []string {
 	t.Helper()
 	var out []string
-	for _, line := range strings.Split(ip(t, "-d "+family+" route show table all"), "\n") {
+	for line := range strings.SplitSeq(ip(t, "-d "+family+" route show table all"), "\n") {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "nexthop") && len(out) > 0 {
 			out[len(out)-1] += " " + line
@@ -147,7 +147,7 @@ func TestRulesAreIdempotent(t *testing.T) {
 func ourRules(t *testing.T, family string) []string {
 	t.Helper()
 	var out []string
-	for _, line := range strings.Split(ip(t, "-d "+family+" rule"), "\n") {
+	for line := range strings.SplitSeq(ip(t, "-d "+family+" rule"), "\n") {
 		if strings.Contains(line, "proto keepalived") {
 			out = append(out, strings.Join(strings.Fields(line), " "))
 		}

@@ -88,7 +88,7 @@ func (r Rule) canonical() Rule {
 // struct rtmsg with the action in the place of the type.
 func (r Rule) request(msgType, flags int) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(msgType, flags)
-	msg := &nl.RtMsg{RtMsg: unix.RtMsg{Family: unix.AF_INET, Tos: uint8(r.TOS), Type: uint8(cmp.Or(r.Action, unix.FR_ACT_TO_TBL))}}
+	msg := &nl.RtMsg{Family: unix.AF_INET, Tos: uint8(r.TOS), Type: uint8(cmp.Or(r.Action, unix.FR_ACT_TO_TBL))}
 	if r.canonical().V6 {
 		msg.Family = unix.AF_INET6
 	}

@@ -63,8 +63,8 @@ func (r *Router) Prepare(cfg Config) (*Plan, error) {
 // indexKeys maps each Key to the index of the first instance that has it.
 func indexKeys(list []InstanceConfig) map[Key]int {
 	keys := make(map[Key]int, len(list))
-	for n := len(list) - 1; n >= 0; n-- {
-		keys[list[n].Key] = n
+	for n, l := range slices.Backward(list) {
+		keys[l.Key] = n
 	}
 	return keys
 }

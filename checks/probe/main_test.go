@@ -98,7 +98,7 @@ func prepareNamespace() error {
 	if err := netlink.LinkSetUp(lo); err != nil {
 		return err
 	}
-	if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "d0"}, PeerName: "d1"}); err != nil {
+	if err := netlink.LinkAdd(&netlink.Veth{Name: "d0", PeerName: "d1"}); err != nil {
 		return err
 	}
 	d1, err := netlink.LinkByName("d1")

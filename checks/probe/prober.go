@@ -132,9 +132,9 @@ type outcome struct {
 	skipped error
 }
 
-func passed(reason string) outcome { return outcome{Result: checks.Result{OK: true, Reason: reason}} }
+func passed(reason string) outcome { return outcome{OK: true, Reason: reason} }
 
-func failed(reason string) outcome { return outcome{Result: checks.Result{Reason: reason}} }
+func failed(reason string) outcome { return outcome{Reason: reason} }
 
 func skipped(err error) outcome { return outcome{skipped: err} }
 

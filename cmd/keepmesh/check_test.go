@@ -35,9 +35,8 @@ func TestCheckKnowsTheEngineAndTheMachine(t *testing.T) {
 		cmd.SilenceErrors, cmd.SilenceUsage = true, true
 		cmd.SetOut(&out)
 		cmd.SetArgs([]string{file})
-		var end exitError
 		code := 0
-		if errors.As(cmd.Execute(), &end) {
+		if end, ok := errors.AsType[exitError](cmd.Execute()); ok {
 			code = end.code
 		}
 		if code != c.code || !strings.Contains(out.String(), c.want) {

@@ -31,7 +31,7 @@ func TestPushResultNamesAnAddressWithoutAHolder(t *testing.T) {
 		dir := fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
 			var reply any = status.Status{Instances: []status.Instance{c.later}}
 			if r.URL.Path == "/v1/config" {
-				reply = client.Configs{Head: versions.Head{History: []versions.Entry{{Version: 2, Push: "p", Outcome: versions.Kept}}}}
+				reply = client.Configs{History: []versions.Entry{{Version: 2, Push: "p", Outcome: versions.Kept}}}
 			} else if queries.Add(1) <= 2 {
 				reply = status.Status{Instances: []status.Instance{c.first}}
 			}
@@ -73,7 +73,7 @@ func TestPushSaysThatItsResultCannotBeRecorded(t *testing.T) {
 	t.Parallel()
 	dir := fakeDaemon(t, func(w http.ResponseWriter, _ *http.Request) {
 		push := &versions.Push{ID: "p", Version: 2, State: versions.Trying, Options: versions.Options{Now: true}}
-		_ = json.NewEncoder(w).Encode(client.Configs{Head: versions.Head{Push: push}, CannotRecord: "the disk of lb2 is full"})
+		_ = json.NewEncoder(w).Encode(client.Configs{Push: push, CannotRecord: "the disk of lb2 is full"})
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -25,8 +25,7 @@ func configRun(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	cmd.SetErr(&errOut)
 	if err := cmd.Execute(); err != nil {
 		code = 1
-		var exit exitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[exitError](err); ok {
 			code = exit.code
 		}
 		errOut.WriteString(err.Error())

@@ -50,7 +50,7 @@ func TestSecurityModelNamesItsTests(t *testing.T) {
 			}
 			continue
 		}
-		for _, name := range strings.Fields(m[1]) {
+		for name := range strings.FieldsSeq(m[1]) {
 			if !defined[name] {
 				t.Errorf("there is no %s", name)
 			}

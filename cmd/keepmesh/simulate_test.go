@@ -19,8 +19,7 @@ func simulateRun(t *testing.T, args ...string) (code int, stdout, stderr string)
 	cmd.SetErr(&errOut)
 	if err := cmd.Execute(); err != nil {
 		code = 1
-		var exit exitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[exitError](err); ok {
 			code = exit.code
 		}
 		errOut.WriteString(err.Error())
@@ -51,7 +50,7 @@ func TestSimulateShowsWhichNodeTakesOver(t *testing.T) {
 	} {
 		code, stdout, stderr := simulateRun(t, c.args...)
 		rest := stdout + stderr
-		for _, part := range strings.Split(c.want, "|") {
+		for part := range strings.SplitSeq(c.want, "|") {
 			_, after, found := strings.Cut(rest, part)
 			if !found {
 				t.Errorf("%q: no %q in\n%s%s", c.args, part, stdout, stderr)

@@ -159,16 +159,17 @@ const (
 )
 
 func (v *liveView) show(o *observation) error {
-	frame := cursorHome
+	var frame strings.Builder
+	frame.WriteString(cursorHome)
 	columns, rows := terminalSize(v.terminal)
 	if columns != v.columns || rows != v.rows {
-		frame += eraseScreen
+		frame.WriteString(eraseScreen)
 	}
 	v.columns, v.rows = columns, rows
 	for _, line := range screenLines(o, columns, rows) {
-		frame += eraseLine + line + "\n"
+		frame.WriteString(eraseLine + line + "\n")
 	}
-	_, err := io.WriteString(v.terminal, frame+eraseBelow)
+	_, err := io.WriteString(v.terminal, frame.String()+eraseBelow)
 	return err
 }
 

@@ -23,7 +23,7 @@ import (
 func TestTextFromTheDaemonIsEscaped(t *testing.T) {
 	const text = "kernel\x1b[2J\nforged"
 	dir := fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
-		var reply any = client.Configs{Head: versions.Head{History: []versions.Entry{{Version: 1, Comment: text}}}}
+		var reply any = client.Configs{History: []versions.Entry{{Version: 1, Comment: text}}}
 		switch {
 		case r.Method == http.MethodDelete:
 			w.WriteHeader(http.StatusBadRequest)

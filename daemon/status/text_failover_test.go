@@ -9,7 +9,7 @@ import (
 // If a holder's instances have different failover times, each line names its instances.
 func TestInstancesThatAreReplacedSoonerAreNamed(t *testing.T) {
 	s := Status{Instances: []Instance{{Name: "web", Owner: "lb1", Replaced: &Replaced{WithinMS: 360}}, {Name: "mail", Owner: "lb2", Replaced: &Replaced{WithinMS: 360}}}}
-	for _, name := range strings.Fields("a b c d") {
+	for name := range strings.FieldsSeq("a b c d") {
 		s.Instances = append(s.Instances, Instance{Name: name, Owner: "lb1", Replaced: &Replaced{WithinMS: 3000}})
 	}
 	var b strings.Builder

@@ -60,7 +60,7 @@ func (t *table) write(w io.Writer) {
 			fmt.Fprintln(w, strings.TrimRight(lead, " "))
 			lead, indent = gap+gap, gap+gap
 		}
-		for _, part := range strings.Split(row[last], "\n") {
+		for part := range strings.SplitSeq(row[last], "\n") {
 			fmt.Fprintln(w, strings.TrimRight(wrapped(part, lead, indent), " "))
 			lead = indent
 		}
@@ -85,7 +85,7 @@ func wrappedAt(columns int, text, lead, indent string) string {
 	var out strings.Builder
 	out.WriteString(lead)
 	at, start := utf8.RuneCountInString(lead[strings.LastIndexByte(lead, '\n')+1:]), true
-	for _, word := range strings.Split(text, " ") {
+	for word := range strings.SplitSeq(text, " ") {
 		n := utf8.RuneCountInString(word)
 		switch {
 		case start:

@@ -81,16 +81,14 @@ func (r release) deb(arch string, list []file) (string, []byte, error) {
 		Section: "admin", Priority: "optional", License: license,
 		Maintainer: maintainer, Homepage: homepage, Description: description,
 		MTime: r.at, DisableGlobbing: true,
-		Overridables: nfpm.Overridables{
-			Contents: contents,
-			// postinstall.sh runs after keepalived's package has changed.
-			Deb: nfpm.Deb{Triggers: nfpm.DebTriggers{InterestNoAwait: []string{"/usr/sbin/keepalived"}}},
-			Scripts: nfpm.Scripts{
-				PreInstall:  filepath.Join(r.root, scripts, "preinstall.sh"),
-				PostInstall: filepath.Join(r.root, scripts, "postinstall.sh"),
-				PreRemove:   filepath.Join(r.root, scripts, "preremove.sh"),
-				PostRemove:  filepath.Join(r.root, scripts, "postremove.sh"),
-			},
+		Contents: contents,
+		// postinstall.sh runs after keepalived's package has changed.
+		Deb: nfpm.Deb{Triggers: nfpm.DebTriggers{InterestNoAwait: []string{"/usr/sbin/keepalived"}}},
+		Scripts: nfpm.Scripts{
+			PreInstall:  filepath.Join(r.root, scripts, "preinstall.sh"),
+			PostInstall: filepath.Join(r.root, scripts, "postinstall.sh"),
+			PreRemove:   filepath.Join(r.root, scripts, "preremove.sh"),
+			PostRemove:  filepath.Join(r.root, scripts, "postremove.sh"),
 		},
 	})
 	if err := nfpm.PrepareForPackager(info, "deb"); err != nil {

@@ -40,8 +40,8 @@ func (r release) image(binaries map[string]file, licenses file) (string, error) 
 		}
 		manifest = append(manifest, entry)
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
-			Add:        one,
-			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch, Variant: imageVariants[arch]}},
+			Add:      one,
+			Platform: &v1.Platform{OS: "linux", Architecture: arch, Variant: imageVariants[arch]},
 		})
 	}
 	dir, err := os.MkdirTemp("", "image")

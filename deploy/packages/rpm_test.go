@@ -43,7 +43,7 @@ func newSystem(t *testing.T) *system {
 		if err != nil {
 			s.lacks(err)
 		}
-		for _, word := range strings.Fields(string(libraries)) {
+		for word := range strings.FieldsSeq(string(libraries)) {
 			if strings.HasPrefix(word, "/") {
 				s.write(word, s.read(word), 0o755)
 			}

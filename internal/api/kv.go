@@ -173,7 +173,7 @@ func (o revisionMismatch) Error() string {
 }
 
 func (o revisionMismatch) refuse(w http.ResponseWriter) {
-	out := client.Changed{Failure: client.Failure{Error: o.Error()}}
+	out := client.Changed{Error: o.Error()}
 	if o != 0 {
 		out.ETag = strconv.Quote(valueTag(uint64(o)))
 		w.Header().Set("ETag", out.ETag)

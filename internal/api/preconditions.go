@@ -85,7 +85,7 @@ func (s *Server) checkPreconditions(next http.Handler) http.Handler {
 			w.Header().Set("ETag", changed.ETag)
 			host.ReplyCompact(w, http.StatusPreconditionFailed, changed)
 		default:
-			host.ReplyCompact(w, http.StatusPreconditionFailed, client.Changed{Failure: client.Failure{Error: errUnknownTag.Error()}})
+			host.ReplyCompact(w, http.StatusPreconditionFailed, client.Changed{Error: errUnknownTag.Error()})
 		}
 	})
 }

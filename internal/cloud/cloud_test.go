@@ -19,7 +19,6 @@ import (
 	"github.com/keepmesh/keepmesh/internal/cloud/provider"
 	"github.com/keepmesh/keepmesh/internal/cloud/reassign"
 	"github.com/keepmesh/keepmesh/internal/script"
-	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/lab/testnet"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -97,7 +96,7 @@ func testAReloadEndsAPlannedMove(t *testing.T) {
 	s.mu.Lock()
 	previous := s.units[0]
 	s.mu.Unlock()
-	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
+	s.Apply("lb1", []Instance{{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}})
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "its configuration has changed") {
 		t.Errorf("Give returned %v", err)
 	}
@@ -119,7 +118,7 @@ func testAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 	n.hold("MASTER", 0)
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return nil, errors.New("no metadata") }})
 	t.Cleanup(s.Close)
-	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
+	s.Apply("lb1", []Instance{{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}})
 	n.eventually(t, "status says so", func() bool { return strings.Contains(n.alarms[`cloud "out"`], "no metadata") })
 }
 
@@ -131,8 +130,8 @@ func TestStuckMoveDoesNotBlockOtherInstances(t *testing.T) {
 func testStuckMoveDoesNotBlockOtherInstances(t *testing.T) {
 	n, s := begin(t)
 	s.Apply("lb1", []Instance{
-		{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}},
-		{Cloud: settings.Cloud{Instance: "in", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.2.100")}}},
+		{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}},
+		{Instance: "in", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.2.100")}},
 	})
 	n.apart = true
 	n.hold("MASTER", 0)
@@ -341,9 +340,8 @@ func testEachProgramHasItsOwnNodeID(t *testing.T) {
 	t.Cleanup(s.Close)
 	var all []Instance
 	for k := range 20 {
-		all = append(all, Instance{Cloud: settings.Cloud{
-			Instance: fmt.Sprint("VI_", k), Provider: "exec", Interface: "eth0", Options: []string{fmt.Sprint(k)}, Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 1, byte(k)})},
-		}})
+		all = append(all, Instance{
+			Instance: fmt.Sprint("VI_", k), Provider: "exec", Interface: "eth0", Options: []string{fmt.Sprint(k)}, Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 1, byte(k)})}})
 	}
 	s.Apply("lb1", all)
 	named(t, s, len(all))
@@ -391,7 +389,7 @@ func testAHolderHasTimeToAskTheProviderAfterARestart(t *testing.T) {
 	n.change(func() { n.snap.Instances[0].Since = time.Now().Add(-time.Hour) })
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
 	t.Cleanup(s.Close)
-	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
+	s.Apply("lb1", []Instance{{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}})
 	s.turn()
 	s.mu.Lock()
 	defer s.mu.Unlock()

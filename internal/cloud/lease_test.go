@@ -16,7 +16,6 @@ import (
 	"github.com/keepmesh/keepmesh/internal/fencing/lease"
 	"github.com/keepmesh/keepmesh/internal/script"
 	"github.com/keepmesh/keepmesh/internal/service/host"
-	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/lab/slow"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -278,7 +277,7 @@ func newFencedWorld(t *testing.T, seed uint64) *fencedWorld {
 			Instances: []mesh.Instance{{Name: "VI_1", Interface: "eth0", State: "BACKUP", Effective: 100}},
 			Wire:      mesh.Wire{Cloud: []mesh.CloudEnd{{Provider: "aws", Interface: "eth0", Target: string(w.nodes[1-k].target()), Ready: true}}},
 		}}}
-		i := Instance{Cloud: settings.Cloud{Instance: "VI_1", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}, Quorum: true}}
+		i := Instance{Instance: "VI_1", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}, Quorum: true}
 		if usesProgram {
 			i.Command = &script.Command{}
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/keepmesh/keepmesh/internal/cloud/provider"
 	"github.com/keepmesh/keepmesh/internal/cloud/traffic"
 	"github.com/keepmesh/keepmesh/internal/service/host"
-	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -258,8 +257,8 @@ func beginWith(t *testing.T, quorum bool) (*node, *Service) {
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return n, nil }})
 	t.Cleanup(s.Close)
 	instances := []Instance{
-		{Cloud: settings.Cloud{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}},
-		{Cloud: settings.Cloud{Instance: "in", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.2.100")}}},
+		{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}},
+		{Instance: "in", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.2.100")}},
 	}
 	for k := range instances {
 		instances[k].Quorum = quorum

@@ -11,7 +11,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/cloud/provider"
 	"github.com/keepmesh/keepmesh/internal/service/host"
-	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -169,7 +168,7 @@ func testLocationIsUnknownWithoutOwnID(t *testing.T) {
 	n, _ := begin(t)
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return &called{n, ""}, nil }})
 	t.Cleanup(s.Close)
-	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
+	s.Apply("lb1", []Instance{{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}})
 	places, err := s.readHere(s.units[0])
 	for end := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		places, err = s.readHere(s.units[0])
@@ -188,7 +187,7 @@ func testANodeThatWaitsForTheProviderTakesOverLast(t *testing.T) {
 	n, _ := begin(t)
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
 	t.Cleanup(s.Close)
-	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
+	s.Apply("lb1", []Instance{{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}})
 	var gotOverride host.Override
 	for end := time.Now().Add(20 * time.Second); !gotOverride.Leaves() && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		gotOverride = s.Overrides()(&ipc.InstanceStatus{Name: "out", State: "BACKUP"})

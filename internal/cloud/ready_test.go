@@ -12,7 +12,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/cloud/provider"
 	"github.com/keepmesh/keepmesh/internal/script"
-	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -64,7 +63,7 @@ func single(t *testing.T, p *faultyProvider, change func(*Instance)) (*node, *Se
 	p.node = n
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return p, nil }})
 	t.Cleanup(s.Close)
-	i := Instance{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}}}
+	i := Instance{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}}
 	change(&i)
 	s.Apply("lb1", []Instance{i})
 	return n, s
@@ -180,8 +179,8 @@ func testEachInterfaceHasItsOwnID(t *testing.T) {
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(i *Instance) (provider.Provider, error) { return &called{n, provider.Target("eni-" + i.Dev)}, nil }})
 	t.Cleanup(s.Close)
 	s.Apply("lb1", []Instance{
-		{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}}},
-		{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Dev: "eth1", Addresses: []netip.Addr{addr("10.0.2.100")}}},
+		{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}},
+		{Instance: "out", Provider: "aws", Interface: "eth0", Dev: "eth1", Addresses: []netip.Addr{addr("10.0.2.100")}},
 	})
 	named(t, s, 2)
 	peer := mesh.Node{Name: "lb2", Status: mesh.Alive, Digest: mesh.Digest{Instances: []mesh.Instance{{Name: "out", Interface: "eth0"}}, Wire: mesh.Wire{Cloud: s.Ends()}}}

@@ -256,7 +256,7 @@ func (u *unit) learn(nodes []mesh.Node) (changed bool) {
 // memberOf returns a node as a member, or nil if it lacks one of the instances.
 func (u *unit) memberOf(node *mesh.Node) *member {
 	m := &member{
-		Member:  reassign.Member{Name: node.Name, Target: provider.Target(node.Name), Heard: true, Ready: true},
+		Name: node.Name, Target: provider.Target(node.Name), Heard: true, Ready: true,
 		targets: make([]provider.Target, len(u.parts)), spare: true,
 	}
 	if previous := u.members[node.Name]; previous != nil {

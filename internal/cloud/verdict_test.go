@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/internal/cloud/provider"
-	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
@@ -57,7 +56,7 @@ func TestOnlyARefusalIsAVerdict(t *testing.T) {
 				s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return p, nil }})
 				t.Cleanup(s.Close)
 				apply := func(addresses ...netip.Addr) {
-					s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "hetzner", Addresses: addresses}}})
+					s.Apply("lb1", []Instance{{Instance: "out", Provider: "hetzner", Addresses: addresses}})
 					time.Sleep(time.Millisecond)
 				}
 				apply(outVIP)

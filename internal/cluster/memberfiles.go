@@ -26,7 +26,7 @@ func readAddresses(dir string) (out []netip.AddrPort) {
 	if err != nil {
 		return nil // the seeds remain
 	}
-	for _, line := range strings.Fields(string(text)) {
+	for line := range strings.FieldsSeq(string(text)) {
 		if a, err := netip.ParseAddrPort(line); err == nil {
 			out = append(out, a)
 		}

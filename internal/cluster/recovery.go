@@ -101,7 +101,7 @@ func (m *Member) survey(ctx context.Context) (out client.Survey, previous earlie
 		lastEntry
 	}
 	for _, x := range host.Parallel(status.Servers, func(s consensus.Server) answer {
-		x := answer{Surveyed: client.Surveyed{Node: s.Name, UUID: s.UUID, Addr: s.Addr, Voter: s.Voter}}
+		x := answer{Node: s.Name, UUID: s.UUID, Addr: s.Addr, Voter: s.Voter}
 		if s.UUID == m.id.UUID() {
 			x.Last, x.Answers = m.raft.Last()
 		} else if n, ok := view.Find(s.UUID); ok && n.Status != mesh.Left {

@@ -106,7 +106,7 @@ func TestServicesOfOtherProgramsAreLeftAlone(t *testing.T) {
 	withPair(t, func(t *testing.T, w *world, holder, backup *node) {
 		at := netip.MustParseAddrPort
 		f := conntable.Fields{Protocol: lvs.TCP, Client: at("10.1.0.100:99"), Service: at("10.96.0.7:443"), Real: at("10.3.0.1:85"), State: established, Timeout: time.Hour}
-		foreign := []lvs.Entry{{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, f.Service.Addr(), 443)}, Dests: []lvs.Dest{{Addr: f.Real.Addr(), Port: 85}}}}
+		foreign := []lvs.Entry{{Key: lvs.AddrKey(lvs.TCP, f.Service.Addr(), 443), Dests: []lvs.Dest{{Addr: f.Real.Addr(), Port: 85}}}}
 		w.locked(func() { holder.kernel.foreign, backup.kernel.foreign = foreign, foreign })
 		time.Sleep(settled)
 		holder.kernel.report([]conntable.Entry{f.Entry()})

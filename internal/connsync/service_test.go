@@ -212,9 +212,9 @@ func TestHoldBackSparesTrafficThatFlowsAlready(t *testing.T) {
 	other := netip.MustParseAddr("10.1.0.20")
 	nat := []lvs.Dest{{Addr: server.Addr(), Port: server.Port()}}
 	services := &lvs.Table{Entries: []lvs.Entry{
-		{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, virtual.Addr(), 80)}, Dests: nat},
-		{Service: lvs.Service{Key: lvs.AddrKey(lvs.UDP, virtual.Addr(), 53)}},
-		{Service: lvs.Service{Key: lvs.MarkKey(7, lvs.IPv4)}, Dests: nat},
+		{Key: lvs.AddrKey(lvs.TCP, virtual.Addr(), 80), Dests: nat},
+		{Key: lvs.AddrKey(lvs.UDP, virtual.Addr(), 53)},
+		{Key: lvs.MarkKey(7, lvs.IPv4), Dests: nat},
 	}}
 	type set = map[netip.Addr]bool
 	address, servers := []netip.AddrPort{virtual}, []netip.AddrPort{server}

@@ -119,13 +119,13 @@ func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
 		if r.index(v).faults.IsReplica(v.inst) {
 			continue
 		}
-		output := ""
+		var output strings.Builder
 		for _, x := range v.inst.Checks {
 			if x.Output != "" && !x.Reverse && !x.PrimaryOnly {
-				output += "; " + checkName(x.Tracker) + ` printed "` + x.Output + `"`
+				output.WriteString("; " + checkName(x.Tracker) + ` printed "` + x.Output + `"`)
 			}
 		}
-		a := c.add(status.OfFault, i.Name, "%s on %s is in FAULT: %s%s%s", i.Name, p.Node, p.Reason, output, r.backupNote(v)).
+		a := c.add(status.OfFault, i.Name, "%s on %s is in FAULT: %s%s%s", i.Name, p.Node, p.Reason, output.String(), r.backupNote(v)).
 			because(status.CauseInstanceFault).on(p.Node)
 		switch {
 		case r.failingCheck(v) != "":

@@ -22,8 +22,8 @@ func shifted(v reflect.Value, by time.Duration) {
 	case v.Kind() == reflect.Pointer && !v.IsNil():
 		shifted(v.Elem(), by)
 	case v.Kind() == reflect.Struct:
-		for n := range v.NumField() {
-			shifted(v.Field(n), by)
+		for _, field := range v.Fields() {
+			shifted(field, by)
 		}
 	case v.Kind() == reflect.Slice:
 		for n := range v.Len() {

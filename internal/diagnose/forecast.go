@@ -157,7 +157,7 @@ func (r *router) takeoverBy(in *Input, v *view, votes *ballot) *prediction {
 	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 	slowest := in.slowestTimers(v)
 	down, advert := slowest.down, slowest.advert
-	out := &prediction{Failover: status.Failover{Successor: v.node.Name}, votes: votes, successor: v}
+	out := &prediction{Successor: v.node.Name, votes: votes, successor: v}
 	within := slowest.latest
 	if h := r.first; h != nil && h.holds() && h.inst.TermMS > 0 {
 		term, reserved := ms(h.inst.TermMS), ms(h.inst.ReservedMS)

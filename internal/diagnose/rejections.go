@@ -53,17 +53,18 @@ func (r *router) rejectionText(v *view, now time.Time) string {
 	recent := slices.DeleteFunc(slices.Clone(i.Refused), func(x ipc.Refusal) bool {
 		return time.Duration(x.AgeMS)*time.Millisecond >= max(transient, 3*time.Duration(i.AdvertMS)*time.Millisecond)
 	})
-	text := fmt.Sprintf("%s on %s rejected %s; the last came from %s", i.Name, v.node.Name, rejections(recent, "advert"), r.nameOf(i.Refuser))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s on %s rejected %s; the last came from %s", i.Name, v.node.Name, rejections(recent, "advert"), r.nameOf(i.Refuser)))
 	var given []string
 	for verdict := range packet.Verdicts {
 		cause := packet.Verdict(verdict)
 		remedy := remedies[cause]
 		if remedy != "" && !slices.Contains(given, remedy) && slices.ContainsFunc(recent, func(x ipc.Refusal) bool { return x.Cause == cause.String() }) {
-			text += ". " + remedy
+			text.WriteString(". " + remedy)
 			given = append(given, remedy)
 		}
 	}
-	return text
+	return text.String()
 }
 
 // verdict returns the text of a node's verdict. Adverts with auth_type AH use another IP protocol,

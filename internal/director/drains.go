@@ -30,9 +30,8 @@ type drainRequest struct {
 
 func (s *Service) serveDrain(w http.ResponseWriter, r *http.Request) {
 	q := host.QueryOf(r)
-	request := drainRequest{DrainOrder: balance.DrainOrder{
-		Reals: []string{q.Text("real")}, Virtual: q.Text("virtual"), Limit: q.Duration("for"), Force: q.Flag("force"),
-	}}
+	request := drainRequest{
+		Reals: []string{q.Text("real")}, Virtual: q.Text("virtual"), Limit: q.Duration("for"), Force: q.Flag("force")}
 	if q.Err() == nil && q.Text("for") != "" && request.Limit == 0 {
 		q.Invalid("for", "a duration such as 30s, 10m or 2h")
 	}
@@ -43,7 +42,7 @@ func (s *Service) serveDrain(w http.ResponseWriter, r *http.Request) {
 
 func (s *Service) serveUndrain(w http.ResponseWriter, r *http.Request) {
 	q := host.QueryOf(r)
-	request := drainRequest{End: true, DrainOrder: balance.DrainOrder{Reals: []string{q.Text("real")}, Virtual: q.Text("virtual")}}
+	request := drainRequest{End: true, Reals: []string{q.Text("real")}, Virtual: q.Text("virtual")}
 	if !q.Refused(w) {
 		s.serveDrainRequest(w, r, &request)
 	}
@@ -191,7 +190,7 @@ func (r RealServers) CheckDrain(ctx context.Context, addresses []string) error {
 
 // Drain drains the real servers with these addresses on all directors.
 func (r RealServers) Drain(ctx context.Context, addresses []string, limit time.Duration, force bool) error {
-	out, err := r.lvs.changeDrain(ctx, &drainRequest{DrainOrder: balance.DrainOrder{Reals: addresses, Limit: limit, Force: force}})
+	out, err := r.lvs.changeDrain(ctx, &drainRequest{Reals: addresses, Limit: limit, Force: force})
 	if out.Alone != "" {
 		r.lvs.log.Warn(unsharedWarning, "err", out.Alone)
 	}

@@ -47,7 +47,7 @@ func TestOrderlyHandoverIsAnnouncedOnce(t *testing.T) {
 	before, in := announcements(atHolder.log), holder.instances.lookup(0)
 	v, _ := holder.Instance(0)
 	age := previous.instances.lookup(0).release.Age(v.Since)
-	released := wire.Message{Header: wire.Header{Type: wire.TypeReleased}, Nonce: uint64(age)}
+	released := wire.Message{Type: wire.TypeReleased, Nonce: uint64(age)}
 	holder.handleMessage(v.Since, in, holder.link.Routers()[0], &released)
 	if got := announcements(atHolder.log) - before; got != 0 {
 		t.Errorf("%d more announcements", got)

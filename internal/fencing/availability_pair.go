@@ -100,7 +100,7 @@ func (p *pairs) watchFor(timeout time.Duration) *pairWatch {
 			return w
 		}
 	}
-	w := &pairWatch{Watch: pair.Watch{Timeout: timeout}}
+	w := &pairWatch{Timeout: timeout}
 	p.watches = append(p.watches, w)
 	return w
 }

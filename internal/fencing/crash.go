@@ -53,7 +53,7 @@ func CrashResignations(cfg PeerLinkConfig, by LeaseHolder, held []Held) (out []D
 			return err
 		}
 		for _, r := range leaseReleases(by, held) {
-			if err := add(&wire.Message{Header: wire.Header{Type: wire.TypeRequest}, Request: r}, 0); err != nil {
+			if err := add(&wire.Message{Type: wire.TypeRequest, Request: r}, 0); err != nil {
 				return nil, err
 			}
 		}

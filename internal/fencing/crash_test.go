@@ -35,7 +35,7 @@ func TestCrashResignationsSupersedeEarlierMessages(t *testing.T) {
 		return in, err
 	}
 	advert := func(s *wire.Sealer) []byte {
-		b, err := s.Append(nil, &wire.Message{Header: wire.Header{Type: wire.TypeAdvert}, Tag: wire.NewTag(4, 51, held[0].Addresses), Advert: wire.Advert{Priority: 100, Interval: time.Second, Source: held[0].Source}})
+		b, err := s.Append(nil, &wire.Message{Type: wire.TypeAdvert, Tag: wire.NewTag(4, 51, held[0].Addresses), Advert: wire.Advert{Priority: 100, Interval: time.Second, Source: held[0].Source}})
 		if err != nil {
 			t.Fatal(err)
 		}

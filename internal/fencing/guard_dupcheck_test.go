@@ -37,7 +37,7 @@ func TestTakeoverRestartsTheFastDupChecks(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, func(_ *vrrp.InstanceConfig, i *Settings) { i.Own = []lanprobe.OwnAddress{{Dev: "lo", Addr: vip}} })
 	onLAN(s, holderMAC, ownIP)
 	in, now := s.instances.lookup(0), s.loop.Now()
-	in.foreign = []foreignRouter{{ForeignRouter: ForeignRouter{Source: netip.MustParseAddr("10.0.0.9")}}}
+	in.foreign = []foreignRouter{{Source: netip.MustParseAddr("10.0.0.9")}}
 	for range 2 {
 		s.Guard.checkDuplicates(now, in)
 		now = endChecks(s)

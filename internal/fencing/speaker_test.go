@@ -89,8 +89,8 @@ func testInstance(name string, vrid uint8, priority uint8) (vrrp.InstanceConfig,
 		Name: name, Key: vrrp.Key{Family: 4, VRID: vrid, Interface: "lo"}, Version: 2, Priority: priority,
 		AdvertInterval: time.Second, DownTimerAdverts: 3, Source: ownIP, Announce: vrrp.AnnounceConfig{Repeat: 1},
 	}, Settings{
-		Settings: speaker.Settings{PacketSettings: speaker.PacketSettings{Group: group, TTL: 255}, VIPs: []netip.Addr{vip}},
-		OnLAN:    []netip.Addr{vip},
+		Group: group, TTL: 255, VIPs: []netip.Addr{vip},
+		OnLAN: []netip.Addr{vip},
 	}
 }
 

@@ -71,7 +71,7 @@ func TestInterfaceStandsForTheAddressThatPeersCanUse(t *testing.T) {
 		"another zone":                {own: both, seeds: "10.1.0.2", want: "[10.0.0.1]"},
 	} {
 		own := xslices.Map(strings.Fields(c.own), func(a string) hostAddress { return hostAddress{netip.MustParsePrefix(a), "eth0"} })
-		hints := BindHints{Peers: Peers{Seeds: addrs(c.seeds), Members: addrs(c.members)}, Current: addrs(c.current)}
+		hints := BindHints{Seeds: addrs(c.seeds), Members: addrs(c.members), Current: addrs(c.current)}
 		got := fmt.Sprint(chooseBinds(&config.Mesh{BindTo: []config.BindTarget{{Interface: "eth0"}}}, own, hints))
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)

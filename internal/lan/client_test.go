@@ -70,7 +70,7 @@ func TestEachPortSendsOneProbeASecond(t *testing.T) {
 		var all sync.WaitGroup
 		for k := range 30 {
 			all.Go(func() {
-				r := Request{Target: Target{Dev: []string{"eth0", "eth0.10", "eth1"}[k%3], Addr: vip}, FromZero: true, Urgent: k%2 == 0}
+				r := Request{Dev: []string{"eth0", "eth0.10", "eth1"}[k%3], Addr: vip, FromZero: true, Urgent: k%2 == 0}
 				if _, err := c.Probe(t.Context(), r); err != nil {
 					t.Error(err)
 				}
@@ -108,10 +108,10 @@ func TestProbeThatWasNotSentIsNoMiss(t *testing.T) {
 		if _, err := c.Probe(soon, Request{Target: host}); err == nil || c.Record(host).Misses != 1 {
 			t.Errorf("without a slot: %v, %+v", err, c.Record(host))
 		}
-		if _, err := c.Probe(t.Context(), Request{Target: Target{Dev: "wg0", Addr: vip}, FromZero: true}); !errors.Is(err, ErrNoARP) {
+		if _, err := c.Probe(t.Context(), Request{Dev: "wg0", Addr: vip, FromZero: true}); !errors.Is(err, ErrNoARP) {
 			t.Errorf("on a tunnel: %v", err)
 		}
-		if _, err := c.Probe(t.Context(), Request{Target: Target{Dev: "eth1", Addr: holder}}); err == nil || len(n.probes) != 1 {
+		if _, err := c.Probe(t.Context(), Request{Dev: "eth1", Addr: holder}); err == nil || len(n.probes) != 1 {
 			t.Errorf("without an address to probe from: %v, %+v", err, n.probes)
 		}
 	})

@@ -86,7 +86,7 @@ func (c *Client) Test(ctx context.Context, l LAN, alive func() []Control) (repli
 			return false, errNoControl
 		}
 		last = list[turn%len(list)]
-		r, err := c.Probe(ctx, Request{Target: Target{Dev: l.Dev, Addr: last.Addr}, FromZero: fromZero})
+		r, err := c.Probe(ctx, Request{Dev: l.Dev, Addr: last.Addr, FromZero: fromZero})
 		return r.Replied(), err
 	}
 	for turn := range tries {
@@ -105,7 +105,7 @@ func (c *Client) Test(ctx context.Context, l LAN, alive func() []Control) (repli
 			return true, nil // IPv6 has only one kind of probe
 		case replied:
 			// The LAN may just have come back, so the control has to fail once more.
-			r, err := c.Probe(ctx, Request{Target: Target{Dev: l.Dev, Addr: last.Addr}, FromZero: true})
+			r, err := c.Probe(ctx, Request{Dev: l.Dev, Addr: last.Addr, FromZero: true})
 			if err == nil && !r.Replied() {
 				c.SetSupport(l, ZeroDropped)
 			}

@@ -31,7 +31,7 @@ func TestActivityIsToldOfScriptsAndLines(t *testing.T) {
 	}
 	n.Notify(Change{Kind: ipc.Instance, Name: "VI", State: MasterRxLowerPri})
 	for _, state := range []string{Fault, Stop} {
-		n.Transition(Transition{Change: Change{Kind: ipc.Instance, Name: "VI", State: state}, At: time.Now()})
+		n.Transition(Transition{Kind: ipc.Instance, Name: "VI", State: state, At: time.Now()})
 		flush(t, n)
 	}
 	n.Repeat(Change{Kind: ipc.Group, Name: "G", State: Master})

@@ -80,7 +80,7 @@ func recorded(t *testing.T, log string) []string {
 		args string
 	}
 	var runs []run
-	for _, l := range strings.Split(strings.TrimSpace(string(b)), "\n") {
+	for l := range strings.SplitSeq(strings.TrimSpace(string(b)), "\n") {
 		pid, args, _ := strings.Cut(l, " ")
 		n, _ := strconv.Atoi(pid)
 		runs = append(runs, run{n, args})

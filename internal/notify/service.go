@@ -224,10 +224,10 @@ func (s *Service) snapshot(snap *ipc.Snapshot) {
 func statesOf(snap *ipc.Snapshot) []Transition {
 	out := make([]Transition, 0, len(snap.Instances)+len(snap.Groups))
 	for i := range xslices.Refs(snap.Instances) {
-		out = append(out, Transition{Change: Change{Kind: ipc.Instance, Name: i.Name, State: i.State, Priority: i.Effective}, Mark: i.Transition})
+		out = append(out, Transition{Kind: ipc.Instance, Name: i.Name, State: i.State, Priority: i.Effective, Mark: i.Transition})
 	}
 	for _, g := range snap.Groups {
-		out = append(out, Transition{Change: Change{Kind: ipc.Group, Name: g.Name, State: g.State}, Mark: g.Transition})
+		out = append(out, Transition{Kind: ipc.Group, Name: g.Name, State: g.State, Mark: g.Transition})
 	}
 	return out
 }

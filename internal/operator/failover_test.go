@@ -225,7 +225,7 @@ func TestOverridesApplyInAnyOrder(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 		if err := o.edit(func(s *state) {
-			s.Holds["VI_1"] = hold{Hold: status.Hold{Amount: 51}, span: spanOf(w.clock(), time.Hour)}
+			s.Holds["VI_1"] = hold{Amount: 51, span: spanOf(w.clock(), time.Hour)}
 		}); err != nil {
 			t.Fatal(err)
 		}

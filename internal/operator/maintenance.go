@@ -103,7 +103,7 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 		return out, err
 	}
 	now, node := o.set.Now(), o.name()
-	m := maintenance{Maintenance: status.Maintenance{Node: node, Since: now.Wall, Reason: want.Reason, By: want.By, Strict: want.Strict}, span: spanOf(now, want.For)}
+	m := maintenance{Node: node, Since: now.Wall, Reason: want.Reason, By: want.By, Strict: want.Strict, span: spanOf(now, want.For)}
 	m.Until = m.until(now)
 	if want.Force {
 		m.Accepted = failuresElsewhere(&s)

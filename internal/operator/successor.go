@@ -26,7 +26,7 @@ func (o *Operator) watchSuccessors(ctx context.Context, snap *ipc.Snapshot, inst
 	isShared := map[lan.LAN]bool{}
 	for _, i := range instances {
 		if _, err := lan.WatchedAddress(i); err != nil {
-			out[i.Name] = func() sighting { return sighting{Answer: lan.Answer{Err: err}} }
+			out[i.Name] = func() sighting { return sighting{Err: err} }
 			continue
 		}
 		var watched []lan.Target

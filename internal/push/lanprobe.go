@@ -141,7 +141,7 @@ func samplesOf(snap *ipc.Snapshot, addresses []configAddress, held bool) (list [
 			continue
 		}
 		if dev := lanOf(snap, i, prefix.Addr()); dev != "" {
-			list = append(list, sample{configAddress: a, Target: lan.Target{Dev: dev, Addr: prefix.Addr(), Held: held}})
+			list = append(list, sample{configAddress: a, Dev: dev, Addr: prefix.Addr(), Held: held})
 		}
 	}
 	return list

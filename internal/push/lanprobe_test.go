@@ -124,7 +124,7 @@ func TestContestedInstanceIsSampledFirst(t *testing.T) {
 	holder, outsider := ipc.Heard{Source: "10.0.0.1", Priority: 150}, ipc.Heard{Source: "10.0.0.9", Priority: 40}
 	var list []sample
 	for n, heard := range [][]ipc.Heard{{holder}, {holder, outsider}, {holder, {Source: "10.0.0.9", Priority: 40, AgeMS: 9000}}} {
-		list = append(list, sample{Target: lan.Target{Addr: address(100 + n)}, contested: isContested(&ipc.InstanceStatus{Heard: heard, DownMS: 3600})})
+		list = append(list, sample{Addr: address(100 + n), contested: isContested(&ipc.InstanceStatus{Heard: heard, DownMS: 3600})})
 	}
 	if got := c.nextSample(list, false); got != &list[1] {
 		t.Errorf("%v is probed first", got.Addr)
@@ -154,7 +154,7 @@ func TestHolderDetectsDuplicateIPs(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 		var card configReach
-		c.addResult(&card, &sample{configAddress: q.Own[1], Target: lan.Target{Dev: "eth0", Addr: address(101), Held: true}}, false, []netif.MAC{{2, 5: 1}})
+		c.addResult(&card, &sample{configAddress: q.Own[1], Dev: "eth0", Addr: address(101), Held: true}, false, []netif.MAC{{2, 5: 1}})
 		if len(card.Twice) > 0 {
 			t.Error("the reply of this host's second interface counts")
 		}

@@ -14,7 +14,7 @@ import (
 func TestPlanWarnsOfACheckThatRemovesAVote(t *testing.T) {
 	model := &config.Config{
 		Scripts:   []*config.Script{{Name: "web", StopsDaemon: true}, {Name: "unused", StopsDaemon: true}, {Name: "exits"}},
-		Instances: []*config.Instance{{Tracking: config.Tracking{TrackScripts: []config.Track{{Name: "web"}, {Name: "exits"}}}}},
+		Instances: []*config.Instance{{TrackScripts: []config.Track{{Name: "web"}, {Name: "exits"}}}},
 	}
 	for _, c := range []struct {
 		isLeased bool

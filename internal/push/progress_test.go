@@ -39,7 +39,7 @@ func TestHistoryHasNoAdvice(t *testing.T) {
 	const cause = "web fails on lb2"
 	for _, advice := range []string{"If that is intended, push with --now, which skips the canary", "Use --force to keep such a version"} {
 		stored := []versions.Entry{{Version: 1, Why: cause + ". " + advice}}
-		now := client.Configs{Head: versions.Head{History: stored}}
+		now := client.Configs{History: stored}
 		separateAdvice(&now)
 		if now.History[0].Why != cause || now.Advice != advice || stored[0].Why == cause {
 			t.Errorf("got the reason %q and the advice %q, and %q is stored", now.History[0].Why, now.Advice, stored[0].Why)

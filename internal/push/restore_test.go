@@ -167,7 +167,7 @@ func TestOtherPriorities(t *testing.T) {
 		if err := n.disk().SetOthers([]string{"lb2", "lb3"}); err != nil {
 			t.Fatal(err)
 		}
-		if got := OtherPriorities(&Text{Name: n.name, DataDir: n.dir, Mark: versions.Mark{Version: 1}})["VI_1"]; got != 70 {
+		if got := OtherPriorities(&Text{Name: n.name, DataDir: n.dir, Version: 1})["VI_1"]; got != 70 {
 			t.Errorf("from the active version: got %d, want 70", got)
 		}
 	})

@@ -248,7 +248,7 @@ func (d *duplicateDetector) mayReply(ctx context.Context, x *usageProbe, mac net
 		return true
 	}
 	return slices.ContainsFunc(slices.Concat(senders, x.Sharers), func(a netip.Addr) bool {
-		result, err := d.probeUsage(ctx, lan.Request{Target: lan.Target{Dev: x.Dev, Addr: a}})
+		result, err := d.probeUsage(ctx, lan.Request{Dev: x.Dev, Addr: a})
 		// A gateway may reply as a proxy for hosts behind it.
 		isRouted := x.isGateway && !slices.Contains(senders, a)
 		return err == nil && result.MACs[mac] > 0 && !isRouted

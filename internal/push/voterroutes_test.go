@@ -45,7 +45,7 @@ func TestPushKeepsTheRoutesToVoters(t *testing.T) {
 			Own: []lan.OwnAddress{
 				{Addr: netip.MustParseAddr("10.77.0.11"), Bits: 24, Dev: "eth0"}, {Addr: netip.MustParseAddr("fd77::11"), Bits: 64, Dev: "eth0"},
 			},
-			Routing: lan.Routing{Routes: []lan.Route{c.route, {To: witness6}}, InVRF: c.inVRF},
+			Routes: []lan.Route{c.route, {To: witness6}}, InVRF: c.inVRF,
 		}
 		routers := []effects.Router{{Name: "lb1", Now: modelOf(c.now), Next: modelOf(c.next)}}
 		err := checkVoterRoutes(routers, map[string]*memberAddresses{"lb1": member}, map[netip.Addr]string{witness: "w", witness6: "w"})

@@ -336,7 +336,7 @@ func TestAnotherUserRunsTheScript(t *testing.T) {
 	got := ""
 	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline) && got != want; time.Sleep(2 * time.Millisecond) {
 		got = ""
-		for _, l := range strings.Split(log.String(), "\n") {
+		for l := range strings.SplitSeq(log.String(), "\n") {
 			if i := strings.LastIndex(l, "text="); i >= 0 {
 				got += l[i:] + "\n"
 			}

@@ -12,7 +12,6 @@ import (
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
 // Leases reports whether the instance needs a lease from a majority of the voters.
@@ -36,7 +35,7 @@ func (i *Instance) leased() (out []netip.Addr) {
 // Packets returns the speaker's settings for the instance, without the auth_hmac keys.
 func (i *Instance) Packets(key vrrp.Key) *fencing.Settings {
 	out := &fencing.Settings{
-		Settings: speaker.Settings{PacketSettings: i.PacketSettings, Routed: i.Base == ""},
+		PacketSettings: i.PacketSettings, Routed: i.Base == "",
 		LANProbe: veto.ProbeMode(i.LANProbe),
 		Leased:   i.leased(),
 		Speed:    timing.Speed(i.Speed),

@@ -12,7 +12,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
 // TestNothingIsLostInTheMemoryFile walks the whole type: gob would lose a
@@ -37,8 +36,8 @@ func TestNothingIsLostInTheMemoryFile(t *testing.T) {
 		case reflect.Interface, reflect.Func, reflect.Chan:
 			t.Errorf("%s is a %s, which gob cannot encode", path, of)
 		case reflect.Struct:
-			for n := range of.NumField() {
-				f := of.Field(n)
+			for f := range of.Fields() {
+				f := f
 				if !f.IsExported() {
 					t.Errorf("%s.%s is not exported", path, f.Name)
 				}
@@ -62,7 +61,7 @@ func TestSettingsRoundTrip(t *testing.T) {
 			Trackers: []vrrp.Track{{ID: "link:eth0"}},
 		}}},
 		Instances: []*Instance{{
-			PacketSettings: speaker.PacketSettings{AuthPass: []byte("12345678")}, HMAC: &HMAC{},
+			AuthPass: []byte("12345678"), HMAC: &HMAC{},
 			VIPs: []netif.Address{netif.VIP(netip.MustParsePrefix("10.0.0.100/32"), "eth0")},
 		}},
 	}

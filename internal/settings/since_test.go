@@ -17,7 +17,7 @@ func generation(gen int, names ...string) *VRRP {
 	v := &VRRP{Gen: gen}
 	for _, name := range names {
 		v.Router.Instances = append(v.Router.Instances, vrrp.InstanceConfig{Name: name, Priority: 100})
-		v.Instances = append(v.Instances, &Instance{PacketSettings: speaker.PacketSettings{TTL: 255}, VIPs: []netif.Address{netif.VIP(netip.MustParsePrefix("10.0.0.100/32"), name)}})
+		v.Instances = append(v.Instances, &Instance{TTL: 255, VIPs: []netif.Address{netif.VIP(netip.MustParsePrefix("10.0.0.100/32"), name)}})
 	}
 	return v
 }

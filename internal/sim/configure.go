@@ -221,7 +221,7 @@ func (n *node) speeds() (out []timing.PeerSpeed) {
 	}
 	for k, s := range set.Instances {
 		if cfg := &set.Router.Instances[k]; (s.Leases() || of[cfg.Name].IsTimed()) && len(s.VIPs) > 0 {
-			out = append(out, timing.PeerSpeed{Router: timing.Router{VRID: cfg.Key.VRID, Address: s.VIPs[0].Prefix.Addr()}, Speed: of[cfg.Name], Node: n.Name})
+			out = append(out, timing.PeerSpeed{VRID: cfg.Key.VRID, Address: s.VIPs[0].Prefix.Addr(), Speed: of[cfg.Name], Node: n.Name})
 		}
 	}
 	return out

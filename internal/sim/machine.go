@@ -155,11 +155,11 @@ func (m *machine) open(s *socket) int {
 }
 
 func (m *machine) OpenLAN(dev string, family uint8) (int, error) {
-	return m.open(&socket{port: port{lan: m.lanOf(dev), six: family == 6}}), nil
+	return m.open(&socket{lan: m.lanOf(dev), six: family == 6}), nil
 }
 
 func (m *machine) OpenUDP(bind netip.AddrPort) (int, error) {
-	return m.open(&socket{port: port{local: bind}}), nil
+	return m.open(&socket{local: bind}), nil
 }
 
 func (m *machine) Close(fd int) {

@@ -84,7 +84,7 @@ func (p *process) poolState() spread.Node {
 		verdict, _, _ := p.speaker.Vetoes.Verdict(id)
 		u := spread.Unit{
 			Name: pool.Unit, Pool: pool.Name, Instance: v.Name, Source: v.Source, Holds: v.State == vrrp.Active, Standby: v.State == vrrp.Backup && verdict == "",
-			Policy: spread.Policy{Delay: pool.Delay, Manual: pool.Manual, Failover: v.DownInterval},
+			Delay: pool.Delay, Manual: pool.Manual, Failover: v.DownInterval,
 		}
 		if v.State == vrrp.Backup {
 			u.Master = v.Heard[vrrp.LAN].Source

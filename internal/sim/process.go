@@ -46,7 +46,7 @@ func (n *node) start() {
 	}
 	n.starts++
 	n.startedAt = n.cluster.now
-	p := &process{machine: machine{node: n}, picture: plan.New(), resumes: n.inherited, scriptsByID: map[vrrp.InstanceID]*scripts{}}
+	p := &process{node: n, picture: plan.New(), resumes: n.inherited, scriptsByID: map[vrrp.InstanceID]*scripts{}}
 	n.inherited = nil
 	n.process = p
 	p.spawn(p.main)

@@ -123,7 +123,7 @@ func (p *Planner) Step(now time.Duration, v View) (request *Request, changed boo
 	for n, name := range p.names {
 		s := known[name]
 		if u := v.Self.Units[name]; s == nil {
-			s = &unitState{Decision: Decision{Level: u.Level}, penalty: u.Penalty, healthy: p.inherited[name]}
+			s = &unitState{Level: u.Level, penalty: u.Penalty, healthy: p.inherited[name]}
 			delete(p.inherited, name)
 			if len(known) > 0 {
 				s.newUntil = now + newFor

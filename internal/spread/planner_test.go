@@ -30,8 +30,8 @@ func TestLastUnitOfAnUnfitNodeKeepsItsHeir(t *testing.T) {
 					nodes[n].Add(state)
 				}
 			}
-			holder := Unit{Holds: true, Decision: Decision{Level: Holder}}
-			heir := Unit{Standby: true, Decision: Decision{Level: Heir}}
+			holder := Unit{Holds: true, Level: Holder}
+			heir := Unit{Standby: true, Level: Heir}
 			backup := Unit{Standby: true}
 			add("arrived", test.own, backup, holder)
 			add("unreported1", test.own, heir, backup)
@@ -61,9 +61,9 @@ func TestLostUnitCountsForTheHeirThatAdvertisesIt(t *testing.T) {
 			nodes[n].Add(state)
 		}
 	}
-	heir := Unit{Standby: true, Decision: Decision{Level: Heir}}
+	heir := Unit{Standby: true, Level: Heir}
 	add("lost", Unit{Standby: true, Overridden: true, Master: source(2)}, heir, heir)
-	add("last", Unit{Holds: true, Overridden: true, Decision: Decision{Level: Holder}}, heir, Unit{Standby: true})
+	add("last", Unit{Holds: true, Overridden: true, Level: Holder}, heir, Unit{Standby: true})
 
 	var planner Planner
 	view := View{Self: nodes[0], Others: nodes[1:]}
@@ -75,10 +75,10 @@ func TestLostUnitCountsForTheHeirThatAdvertisesIt(t *testing.T) {
 }
 
 func TestOnlyAnImpairedHolderWithoutAnHeirMakesABackupRise(t *testing.T) {
-	holder := Unit{Holds: true, Decision: Decision{Level: Holder, Heir: "lb3"}}
+	holder := Unit{Holds: true, Level: Holder, Heir: "lb3"}
 	impaired := Unit{Holds: true, Penalty: 20, Decision: holder.Decision}
 	held := Unit{Holds: true, Penalty: 20, Overridden: true}
-	heir := Unit{Standby: true, Decision: Decision{Level: Heir}}
+	heir := Unit{Standby: true, Level: Heir}
 	impairedHeir := Unit{Standby: true, Penalty: 20, Decision: heir.Decision}
 	tests := map[string]struct {
 		own    Unit
@@ -132,13 +132,13 @@ func TestBackupThatHasRisenStaysBesideAnotherHeir(t *testing.T) {
 		state.Pool = "p"
 		return Node{Name: name, Weight: 1, Units: map[string]Unit{state.Name: state}}
 	}
-	holder := node("lb2", Unit{Holds: true, Penalty: 20, Decision: Decision{Level: Holder, Heir: "lb4"}})
+	holder := node("lb2", Unit{Holds: true, Penalty: 20, Level: Holder, Heir: "lb4"})
 	view := View{Self: node("lb1", Unit{Standby: true}), Others: []Node{holder}}
 	var planner Planner
 	planner.Step(0, view)
 	planner.Step(time.Minute, view)
 
-	view.Others = append(view.Others, node("lb3", Unit{Standby: true, Decision: Decision{Level: Heir}}))
+	view.Others = append(view.Others, node("lb3", Unit{Standby: true, Level: Heir}))
 	planner.Step(time.Minute+time.Second, view)
 	if got, _ := planner.Decision("VI_1"); got.Level != Heir {
 		t.Errorf("got the level %v, want %v", got.Level, Heir)

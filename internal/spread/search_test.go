@@ -98,7 +98,7 @@ func (w *world) state(n *testNode) Node {
 		h := w.holder[name]
 		u := Unit{
 			Name: name, Pool: "p", Holds: h == n, Standby: h != n && !n.faulty[name], Overridden: n.resting, Penalty: n.penalty[name], Source: n.addr,
-			Policy: Policy{Delay: testDelay, Manual: w.manual, Failover: testFailover},
+			Delay: testDelay, Manual: w.manual, Failover: testFailover,
 		}
 		if u.Decision, _ = n.planner.Decision(name); h != nil && h != n {
 			u.Master = h.addr

@@ -11,10 +11,8 @@ func UnitOf(i *ipc.InstanceStatus) Unit {
 	u := Unit{
 		Name: i.Pool.Unit, Pool: i.Pool.Name, Instance: i.Name, Source: i.SourceAddr(), Master: i.MasterAddr(),
 		Holds: i.IsMaster(), Standby: i.IsBackup() && i.Verdict == "", MasterPriority: i.MasterPriority,
-		Decision: Decision{Heir: i.Pool.Heir, Ready: i.Pool.Ready},
-		Policy: Policy{
-			Delay: time.Duration(i.Pool.DelayMS) * time.Millisecond, Manual: i.Pool.Manual, Failover: time.Duration(i.DownMS) * time.Millisecond,
-		},
+		Heir: i.Pool.Heir, Ready: i.Pool.Ready,
+		Delay: time.Duration(i.Pool.DelayMS) * time.Millisecond, Manual: i.Pool.Manual, Failover: time.Duration(i.DownMS) * time.Millisecond,
 	}
 	for _, t := range i.Terms {
 		switch {

@@ -159,7 +159,7 @@ func members(all []mesh.Node) (out []spread.Node) {
 				node.Add(spread.Unit{
 					Name: cmp.Or(p.Unit, i.Name), Pool: p.Name, Instance: i.Name, Source: i.Source, Master: i.Owner,
 					Holds: i.IsMaster(), Standby: i.IsBackup() && i.Verdict == "", Overridden: p.Overridden, Penalty: p.Penalty,
-					Decision: spread.Decision{Level: spread.Level(p.Level), Heir: p.Heir, Ready: p.Ready},
+					Level: spread.Level(p.Level), Heir: p.Heir, Ready: p.Ready,
 				})
 			}
 		}

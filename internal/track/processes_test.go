@@ -25,7 +25,7 @@ func TestQuorumDependsOnTheProcessCount(t *testing.T) {
 	} {
 		got := ""
 		for n := range 4 {
-			if (&process{Process: settings.Process{Quorum: tc.quorum, Max: tc.highest}}).good(n) {
+			if (&process{Quorum: tc.quorum, Max: tc.highest}).good(n) {
 				got += "+"
 			} else {
 				got += "-"
@@ -38,7 +38,7 @@ func TestQuorumDependsOnTheProcessCount(t *testing.T) {
 }
 
 func TestDelaysApplyToChangesButNotToTheInitialState(t *testing.T) {
-	p := process{Process: settings.Process{Max: math.MaxInt, ForkDelay: 2 * time.Second, TerminateDelay: 5 * time.Second}}
+	p := process{Max: math.MaxInt, ForkDelay: 2 * time.Second, TerminateDelay: 5 * time.Second}
 	start := time.Unix(1000, 0)
 	var got []string
 	for _, s := range []struct{ at, count int }{

@@ -86,9 +86,8 @@ func afterEvents(ctx context.Context, b *bench, s setup) {
 func (e *eventResults) add(w verdict, r lab.Report, began time.Duration, holder, best *node) {
 	e.Lock()
 	defer e.Unlock()
-	var unusable *lab.Unusable
 	err := lab.Judge(r, anyHolders)
-	if errors.As(err, &unusable) {
+	if _, ok := errors.AsType[*lab.Unusable](err); ok {
 		e.row.Thrown++
 		return
 	}

@@ -84,7 +84,7 @@ func tree(pid int) []int {
 			if err != nil {
 				continue // the thread ended
 			}
-			for _, f := range strings.Fields(string(data)) {
+			for f := range strings.FieldsSeq(string(data)) {
 				if child, err := strconv.Atoi(f); err == nil {
 					all = append(all, child)
 				}

@@ -105,15 +105,16 @@ func (s setup) conf(priority int) string {
 	}
 	for n := range s.count() {
 		r := s.on(n)
-		vips := vip(n).String() + "/32"
+		var vips strings.Builder
+		vips.WriteString(vip(n).String() + "/32")
 		for k := 1; n == 0 && k < s.addresses; k++ {
-			vips += "\n  " + vip(k).String() + "/32"
+			vips.WriteString("\n  " + vip(k).String() + "/32")
 		}
 		if more, ok := s.extra[n]; ok {
-			vips += "\n  " + more.String() + "/32"
+			vips.WriteString("\n  " + more.String() + "/32")
 		}
 		fmt.Fprintf(&b, "vrrp_instance VI_%d {\n state BACKUP\n interface %s\n virtual_router_id %d\n version %d\n %s\n advert_int %g\n virtual_ipaddress {\n  %s\n }\n%s}\n",
-			n+1, r.iface, r.vrid, s.version, s.placement(n, priority), s.interval.Seconds(), vips, track+s.lines)
+			n+1, r.iface, r.vrid, s.version, s.placement(n, priority), s.interval.Seconds(), vips.String(), track+s.lines)
 	}
 	return b.String()
 }

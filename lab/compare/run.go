@@ -171,16 +171,17 @@ func (w *worker) saveLog(c Case, o Outcome) error {
 	if w.Logs == "" {
 		return nil
 	}
-	text := fmt.Sprintf("%s, %s\n%s\n", c, w.system, strings.Join(o.Timeline, "\n"))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s, %s\n%s\n", c, w.system, strings.Join(o.Timeline, "\n")))
 	for _, n := range w.site.nodes() {
-		text += fmt.Sprintf("\n== %s\n%s", n.name, n.log())
+		text.WriteString(fmt.Sprintf("\n== %s\n%s", n.name, n.log()))
 	}
 	if w.site.witness != nil {
-		text += "\n== witness\n" + w.site.witness.Output()
+		text.WriteString("\n== witness\n" + w.site.witness.Output())
 	}
 	if err := os.MkdirAll(w.Logs, 0o755); err != nil {
 		return err
 	}
 	name := notInFileName.ReplaceAllString(fmt.Sprint(c, " ", w.system), "-") + time.Now().Format("-150405.log")
-	return os.WriteFile(filepath.Join(w.Logs, name), []byte(text), 0o644)
+	return os.WriteFile(filepath.Join(w.Logs, name), []byte(text.String()), 0o644)
 }

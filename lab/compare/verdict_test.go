@@ -89,7 +89,7 @@ func TestTwoMastersMayBreakConnectionsOnlyAtFirst(t *testing.T) {
 }
 
 func TestTableMarksLossesStallsAndFailures(t *testing.T) {
-	rows := []Row{{Case: Case{Event: Events()[0], Holder: LB1, Topology: Flat}, Results: map[System]Result{
+	rows := []Row{{Event: Events()[0], Holder: LB1, Topology: Flat, Results: map[System]Result{
 		Keepalived: {Outcome: undisturbed(func(o *Outcome) { o.Stall = time.Second }), Discarded: 2},
 		Pair:       {Outcome: undisturbed(unservedFor(4 * time.Second))},
 		Witnessed:  {Err: errors.New("no cluster")},

@@ -219,7 +219,7 @@ func writeModules(a *archive, k Kernel) {
 	deps := script.Must(os.ReadFile(filepath.Join(k.Modules, "modules.dep")))
 	for line := range strings.Lines(string(deps)) { // FILE: DEPENDENCIES
 		if slices.ContainsFunc(moduleDirs, func(dir string) bool { return strings.HasPrefix(line, dir) }) {
-			for _, file := range strings.Fields(strings.Replace(line, ":", "", 1)) {
+			for file := range strings.FieldsSeq(strings.Replace(line, ":", "", 1)) {
 				files = append(files, filepath.Join(k.Modules, file))
 			}
 		}

@@ -52,11 +52,11 @@ func ReadKeyFile(path string) (key []byte, others [][]byte, err error) {
 
 // WriteKeyFile replaces the file, so that after a crash either the old or the new keys are there.
 func WriteKeyFile(path string, key []byte, others ...[]byte) error {
-	text := ""
+	var text strings.Builder
 	for _, k := range append([][]byte{key}, others...) {
-		text += base64.StdEncoding.EncodeToString(k) + "\n"
+		text.WriteString(base64.StdEncoding.EncodeToString(k) + "\n")
 	}
-	if err := atomicfile.Write(path, []byte(text)); err != nil {
+	if err := atomicfile.Write(path, []byte(text.String())); err != nil {
 		return withRemedy(fmt.Errorf("encrypt_key_file: %w", err), "its directory must be writable")
 	}
 	return nil

@@ -17,7 +17,7 @@ func BenchmarkThousandTakeovers(b *testing.B) {
 	var ids []plan.ID
 	for n := range instances {
 		a := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, byte(1 + n>>8), byte(n)}), 16)
-		owners = append(owners, plan.Owner{ID: plan.ID(n), Want: plan.Want{Addresses: []netif.Address{netif.VIP(a, "eth0")}, Home: "eth0", SparesOwn: true}})
+		owners = append(owners, plan.Owner{ID: plan.ID(n), Addresses: []netif.Address{netif.VIP(a, "eth0")}, Home: "eth0", SparesOwn: true})
 		ids = append(ids, plan.ID(n))
 	}
 	p.Configure(owners...)
@@ -35,7 +35,7 @@ func BenchmarkReloadOfOneOfThousand(b *testing.B) {
 	p := on("10.0.0.1/16")
 	owner := func(n, at int) plan.Owner {
 		a := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(at), byte(1 + n>>8), byte(n)}), 16)
-		return plan.Owner{ID: plan.ID(n), Want: plan.Want{Addresses: []netif.Address{netif.VIP(a, "eth0")}, Home: "eth0", SparesOwn: true}}
+		return plan.Owner{ID: plan.ID(n), Addresses: []netif.Address{netif.VIP(a, "eth0")}, Home: "eth0", SparesOwn: true}
 	}
 	for n := range 1000 {
 		p.Configure(owner(n, 0))

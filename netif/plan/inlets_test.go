@@ -28,7 +28,7 @@ func TestInletsAreTheIngressInterfaces(t *testing.T) {
 	}
 	p := New()
 	p.Read(links)
-	p.Configure(Owner{Want: Want{Home: "eth1", Addresses: []netif.Address{netif.VIP(netip.MustParsePrefix("10.0.0.1/24"), "vrrp.51")}}})
+	p.Configure(Owner{Home: "eth1", Addresses: []netif.Address{netif.VIP(netip.MustParsePrefix("10.0.0.1/24"), "vrrp.51")}})
 	for _, c := range []struct{ only, want []string }{
 		{nil, []string{"eth1", "vrrp.51", "eth0", "from-outside", "br0", "to-port", "routed", "on-port"}},
 		{[]string{"eth*"}, []string{"eth1", "vrrp.51", "eth0"}},

@@ -102,7 +102,7 @@ func drawWant(t *rapid.T) plan.Want {
 func (d *daemon) configure(t *rapid.T) {
 	var next []plan.Owner
 	var left []plan.ID
-	for id := plan.ID(0); id < 3; id++ {
+	for id := range plan.ID(3) {
 		if _, there := d.wants[id]; there && rapid.IntRange(0, 2).Draw(t, "stays") == 0 {
 			continue
 		}

@@ -53,7 +53,7 @@ func (k *kernel) named(name string) *device {
 
 func (k *kernel) addLink(name string) {
 	k.next++
-	d := &device{Link: netif.Link{Index: k.next, Name: name, Up: true, AdminUp: true}}
+	d := &device{Index: k.next, Name: name, Up: true, AdminUp: true}
 	k.links[k.next] = d
 	k.notify(netif.LinkChanged{Link: d.Link})
 }

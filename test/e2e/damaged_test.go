@@ -18,7 +18,7 @@ func TestDamagedFileCostsNoAddress(t *testing.T) {
 	f.stop(m.proc)
 	f.holds(second, "n2")
 	f.run(m.Host, "cp", "-a", data, saved)
-	for _, file := range strings.Fields(f.run(m.Host, "sh", "-c", "cd "+saved+" && find . -type f | sort").Stdout) {
+	for file := range strings.FieldsSeq(f.run(m.Host, "sh", "-c", "cd "+saved+" && find . -type f | sort").Stdout) {
 		f.run(m.Host, "sh", "-c", "rm -r "+data+"/* && cp -a "+saved+"/. "+data+" && head -c 100 /dev/urandom >"+data+"/"+file)
 		p := f.start(m)
 		f.holds(second, "n1")

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -174,9 +175,7 @@ func TestFaultAtAnyMomentOfStartup(t *testing.T) {
 func TestFaultAtAnyMomentOfShutdown(t *testing.T) {
 	t.Parallel()
 	more := map[string]func(*short, *lab.Proc) bool{"TERM": func(s *short, p *lab.Proc) bool { return p.Signal(syscall.SIGTERM) == nil }}
-	for name, do := range shocks {
-		more[name] = do
-	}
+	maps.Copy(more, shocks)
 	for name, do := range more {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

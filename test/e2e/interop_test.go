@@ -27,7 +27,7 @@ func (w *world) quiet(procs ...*lab.Proc) {
 func (w *world) quietExcept(allowed string, procs ...*lab.Proc) {
 	w.t.Helper()
 	for _, p := range procs {
-		for _, line := range strings.Split(p.Output(), "\n") {
+		for line := range strings.SplitSeq(p.Output(), "\n") {
 			isAllowed := allowed != "" && strings.Contains(line, allowed)
 			if complaint.MatchString(line) && !isAllowed {
 				w.t.Errorf("a complaint: %s", line)

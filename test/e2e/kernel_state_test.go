@@ -130,7 +130,7 @@ func (w *world) kernelState(h *lab.Host) map[string][]string {
 	out := map[string][]string{}
 	for _, ask := range []string{"addr show dev eth0", "addr show dev eth1", "-4 route show table all", "-6 route show table all", "-4 rule", "-6 rule"} {
 		text := w.run(h, append([]string{"ip", "-d", "-N"}, strings.Fields(ask)...)...).Stdout
-		for _, line := range strings.Split(text, "\n") {
+		for line := range strings.SplitSeq(text, "\n") {
 			line = volatile.ReplaceAllString(strings.TrimSpace(line), "")
 			if strings.HasPrefix(ask, "addr") {
 				line = addressMark.ReplaceAllString(line, "")

@@ -267,7 +267,7 @@ func buffersOf(t *testing.T, pid, option, value int) []int {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, thread := range threads {
 		children, _ := os.ReadFile(thread)
-		for _, child := range strings.Fields(string(children)) {
+		for child := range strings.FieldsSeq(string(children)) {
 			n, _ := strconv.Atoi(child)
 			out = append(out, buffersOf(t, n, option, value)...)
 		}

@@ -136,7 +136,7 @@ func TestMeshStatusHasEveryKey(t *testing.T) {
 
 // hasKey follows a path of keys and indices; the value may be null.
 func hasKey(v any, path string) bool {
-	for _, step := range strings.Split(path, ".") {
+	for step := range strings.SplitSeq(path, ".") {
 		switch x := v.(type) {
 		case map[string]any:
 			next, ok := x[step]

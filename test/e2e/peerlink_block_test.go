@@ -58,8 +58,7 @@ func TestPeerLinkKeepsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 		}
 		wg.Wait()
 		for _, v := range verdicts {
-			var unusable *lab.Unusable
-			if errors.As(v, &unusable) {
+			if _, ok := errors.AsType[*lab.Unusable](v); ok {
 				return v
 			}
 		}

@@ -173,7 +173,7 @@ func TestCheckNamesBashSyntax(t *testing.T) {
 	if code == 0 || !strings.Contains(out, "/dev/tcp") || !strings.Contains(out, "bash") || !strings.Contains(out, "[[") {
 		t.Errorf("check exits with %d and prints:\n%s", code, out)
 	}
-	for _, line := range strings.Split(strings.TrimSpace(out), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(out), "\n") {
 		if strings.Contains(line, "bash") && !strings.Contains(line, "keepalived.conf:") {
 			t.Errorf("no file and line in %q", line)
 		}

@@ -107,7 +107,7 @@ echo =filter
 nft list ruleset`
 	out := map[string][]string{}
 	part := "links"
-	for _, line := range strings.Split(w.run(h, "sh", "-c", script).Stdout, "\n") {
+	for line := range strings.SplitSeq(w.run(h, "sh", "-c", script).Stdout, "\n") {
 		line = strings.TrimSpace(volatileFilter.ReplaceAllString(line, ""))
 		if part == "addresses" {
 			line = addressMark.ReplaceAllString(line, "")

@@ -241,12 +241,7 @@ func forbidsItself(name string) bool { return name == "vrrp" || name == "lvs" ||
 func within(pkg, prefix string) bool { return pkg == prefix || strings.HasPrefix(pkg, prefix+"/") }
 
 func contains(list []string, x string) bool {
-	for _, s := range list {
-		if s == x {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list, x)
 }
 
 // The table itself must not allow what the architecture forbids.

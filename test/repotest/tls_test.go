@@ -49,7 +49,7 @@ func TestOnlyHealthChecksAcceptWeakTLS(t *testing.T) {
 	}
 	files := token.NewFileSet()
 	inHealthChecks := 0
-	for _, path := range strings.Fields(strings.ReplaceAll(string(out), module, "")) {
+	for path := range strings.FieldsSeq(strings.ReplaceAll(string(out), module, "")) {
 		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)

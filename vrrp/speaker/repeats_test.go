@@ -150,7 +150,7 @@ func asideAndNew(t *testing.T, s *Speaker, after []byte) *socket {
 				t.Fatal(err)
 			}
 		}
-		return &socket{socketKey: socketKey{dev: "lo", family: 4}, fd: pair[0]}
+		return &socket{dev: "lo", family: 4, fd: pair[0]}
 	}
 	k := half(after)
 	k.indexByVRID(s.instances)

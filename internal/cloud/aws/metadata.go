@@ -161,7 +161,7 @@ func listed[T any](ctx context.Context, m *metadata, hardware string, parse func
 		if err != nil && !errors.Is(err, errNone) {
 			return nil, err
 		}
-		for _, word := range strings.Fields(text) {
+		for word := range strings.FieldsSeq(text) {
 			if x, err := parse(word); err == nil {
 				found = append(found, x)
 			}

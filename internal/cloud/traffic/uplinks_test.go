@@ -12,14 +12,14 @@ import (
 func TestOnlyTheProvidersInterfacesCount(t *testing.T) {
 	const lo, public, private, dummy, docker, bridge, port, guest = 1, 2, 3, 4, 5, 6, 7, 8
 	all := []netlink.Link{
-		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: lo, Name: "lo", Flags: net.FlagLoopback}},
-		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: public, Name: "public"}},
-		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: private, Name: "private"}},
-		&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: dummy, Name: "dummy0"}},
-		&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Index: docker, Name: "docker0"}},
-		&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Index: bridge, Name: "br0"}},
-		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: port, Name: "port", MasterIndex: bridge}},
-		&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: guest, Name: "guest", MasterIndex: bridge}},
+		&netlink.Device{Index: lo, Name: "lo", Flags: net.FlagLoopback},
+		&netlink.Device{Index: public, Name: "public"},
+		&netlink.Device{Index: private, Name: "private"},
+		&netlink.Dummy{Index: dummy, Name: "dummy0"},
+		&netlink.Bridge{Index: docker, Name: "docker0"},
+		&netlink.Bridge{Index: bridge, Name: "br0"},
+		&netlink.Device{Index: port, Name: "port", MasterIndex: bridge},
+		&netlink.Veth{Index: guest, Name: "guest", MasterIndex: bridge},
 	}
 	for link, want := range map[Link][]int{
 		{Interface: "public"}:                 {public},

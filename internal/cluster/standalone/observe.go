@@ -108,7 +108,7 @@ func (s *Service) networkWorks(ctx context.Context, w *watchedWaiver, snap *ipc.
 }
 
 func (s *Service) probeHost(ctx context.Context, dev string, a netip.Addr) lan.Record {
-	record, err := s.set.LAN.Probe(ctx, lan.Request{Target: lan.Target{Dev: dev, Addr: a}, Urgent: true})
+	record, err := s.set.LAN.Probe(ctx, lan.Request{Dev: dev, Addr: a, Urgent: true})
 	if err != nil {
 		return lan.Record{} // the link is down, or has no address yet
 	}

@@ -22,7 +22,7 @@ func TestHolderWaitsBeforeItWithdrawsForAnAbsentServer(t *testing.T) {
 	for name, movedAt := range map[string]time.Duration{"settled": 0, "the address has just arrived": left + time.Second} {
 		table := newTable(10, Holder)
 		table.Report(0, conn(1, TCPEstablished))
-		table.SetServices(allOurs(&lvs.Table{Entries: []lvs.Entry{{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 0)}}}}))
+		table.SetServices(allOurs(&lvs.Table{Entries: []lvs.Entry{{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 0)}}}))
 		table.Reconcile(left, &Observation{At: left})
 		table.RolesChanged(movedAt)
 		due := max(left, movedAt) + 5*time.Second

@@ -47,8 +47,8 @@ func newTable(limit int, role Role) *Table {
 	t := New(limit, func(netip.Addr) Role { return role })
 	dests := []lvs.Dest{{Addr: server.Addr()}}
 	t.SetServices(allOurs(&lvs.Table{Entries: []lvs.Entry{
-		{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 0)}, Dests: dests},
-		{Service: lvs.Service{Key: lvs.AddrKey(lvs.UDP, service.Addr(), 0)}, Dests: dests},
+		{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 0), Dests: dests},
+		{Key: lvs.AddrKey(lvs.UDP, service.Addr(), 0), Dests: dests},
 	}}))
 	return t
 }
@@ -284,9 +284,9 @@ func TestParseLine(t *testing.T) {
 		return []lvs.Dest{{Addr: netip.MustParseAddr(address), Forward: lvs.Forward{Method: m}}}
 	}
 	services := allOurs(&lvs.Table{Entries: []lvs.Entry{
-		{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 80)}, Dests: dest("10.2.0.11", lvs.DR)},
-		{Service: lvs.Service{Key: lvs.MarkKey(7, lvs.IPv4), Timeout: 300}, Dests: dest("10.2.0.12", lvs.TUN)},
-		{Service: lvs.Service{Key: lvs.AddrKey(lvs.UDP, netip.MustParseAddr("fd01::10"), 53)}, Dests: dest("fd02::11", lvs.NAT)},
+		{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 80), Dests: dest("10.2.0.11", lvs.DR)},
+		{Key: lvs.MarkKey(7, lvs.IPv4), Timeout: 300, Dests: dest("10.2.0.12", lvs.TUN)},
+		{Key: lvs.AddrKey(lvs.UDP, netip.MustParseAddr("fd01::10"), 53), Dests: dest("fd02::11", lvs.NAT)},
 	}})
 	at := netip.MustParseAddrPort
 	const v6 = "%s:0000:0000:0000:0000:0000:0000:00%s"
@@ -320,7 +320,7 @@ func TestParseLine(t *testing.T) {
 func FuzzParseLine(f *testing.F) {
 	f.Add("TCP 0A010064 C350 0A01000A 0050 0A02000B 0050 ESTABLISHED 900")
 	f.Add("IP ::1 0000 ::7 0000 0A02000B 0000 NONE 1")
-	services := allOurs(&lvs.Table{Entries: []lvs.Entry{{Service: lvs.Service{Key: lvs.MarkKey(7, lvs.IPv4)}, Dests: []lvs.Dest{{Addr: server.Addr()}}}}})
+	services := allOurs(&lvs.Table{Entries: []lvs.Entry{{Key: lvs.MarkKey(7, lvs.IPv4), Dests: []lvs.Dest{{Addr: server.Addr()}}}}})
 	f.Fuzz(func(t *testing.T, line string) {
 		e, _ := services.ParseLine(line)
 		if _, err := Decode([]byte(e)); err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
-var oneService = &lvs.Table{Entries: []lvs.Entry{{Service: lvs.Service{Key: lvs.MarkKey(1, lvs.IPv4)}}}}
+var oneService = &lvs.Table{Entries: []lvs.Entry{{Key: lvs.MarkKey(1, lvs.IPv4)}}}
 
 // faultyKernel has sync daemons that do nothing.
 type faultyKernel struct {

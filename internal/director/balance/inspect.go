@@ -35,7 +35,7 @@ func (b *Balancer) Inspect(ctx context.Context) Inspection {
 	if len(s.planned) == 0 {
 		return Inspection{}
 	}
-	x := inspector{survey: s, Inspection: Inspection{Director: &status.Director{}}}
+	x := inspector{survey: s, Director: &status.Director{}}
 	x.checkResults()
 	x.DeadServers = deadServerNotes(s.VirtualServers)
 	if s.kernel == nil {

@@ -184,7 +184,7 @@ func (t *table) run(k ipvs.Kernel, queue <-chan work, done chan<- struct{}) {
 		if !more {
 			return
 		}
-		o := outcome{work: work{read: w.read, after: w.after}}
+		o := outcome{read: w.read, after: w.after}
 		if len(w.ops) > 0 {
 			ctx, cancel := within(applyTime)
 			began := time.Now()

@@ -17,7 +17,7 @@ func TestPurgeRemovesItsOwnServices(t *testing.T) {
 	text := "global_defs {\n lvs_sync_daemon eth9\n}\n" + service(a.checked())
 	r.load(text)
 	r.table(a.addr + " 1")
-	foreign := lvs.Service{Key: lvs.Key{Family: lvs.IPv4, FWMark: 77}, Scheduler: "rr"}
+	foreign := lvs.Service{Family: lvs.IPv4, FWMark: 77, Scheduler: "rr"}
 	r.Close(context.Background(), true)
 	if _, err := r.kernel.Apply(t.Context(), []lvs.Op{{Kind: lvs.OpNewService, Service: &foreign}}); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ type survey struct {
 
 // survey returns the state of all servers without their connections. The loop must not call it.
 func (b *Balancer) survey() *survey {
-	s := &survey{LVS: status.LVS{Kernel: status.KernelOK, VirtualServers: []status.VirtualServer{}}}
+	s := &survey{Kernel: status.KernelOK, VirtualServers: []status.VirtualServer{}}
 	b.do(func() {
 		if s.planned = b.report(&s.LVS); len(s.planned) > 0 {
 			b.copyState(s)

@@ -1,6 +1,7 @@
 package lanprobe
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"testing"
@@ -37,9 +38,7 @@ func TestDupCheck(t *testing.T) {
 		"a virtual MAC that this node has too does": {hosts{vip: virtualMAC}, true},
 	} {
 		r := besideForeignRouter()
-		for address, mac := range c.replies {
-			r.hosts[address] = mac
-		}
+		maps.Copy(r.hosts, c.replies)
 		waiter := r.add(netip.MustParseAddr("10.0.0.200"))
 		r.in.AddWaiter(waiter)
 		r.CheckDuplicates(r.now, r.in)

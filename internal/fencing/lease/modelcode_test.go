@@ -116,9 +116,8 @@ func (v *view) voter(id NodeID) grants.Voter {
 
 // store is the inverse of tracker.
 func (s *holderNode) store(state grants.State) {
-	*s = holderNode{holderState: holderState{
-		gate: s.gate, oldGate: s.oldGate, boot: uint8(state.Boot), round: uint8(state.Round), set: uint8(state.Set),
-	}}
+	*s = holderNode{
+		gate: s.gate, oldGate: s.oldGate, boot: uint8(state.Boot), round: uint8(state.Round), set: uint8(state.Set)}
 	for _, c := range state.Claims {
 		s.claims[c.Address-1] = claimState{exists: true, urgent: c.Urgent, since: uint8(c.Since), kept: bothRemaining(c.Kept)}
 	}

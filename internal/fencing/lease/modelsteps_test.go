@@ -68,7 +68,7 @@ func voterIDs(mask uint8) (ids []NodeID) {
 
 // initial returns the first state: the voters vote, and both holders are about to claim.
 func (m *model) initial() world {
-	w := world{shared: shared{set: 1, isKnown: true}}
+	w := world{set: 1, isKnown: true}
 	for n := range w.columns {
 		w.columns[n].voter.set = 1
 	}
@@ -407,7 +407,7 @@ func (m *model) restartHolder(w *world, h int) {
 		if has(m.faulty[h], n) {
 			next := *w
 			next.holders[h].oldGate = [modelAddresses]millis{} // the addresses have been removed
-			m.voterStep(next, n, call{action: releaseCrashed, datagram: datagram{holder: uint8(h), boot: 1}})
+			m.voterStep(next, n, call{action: releaseCrashed, holder: uint8(h), boot: 1})
 		}
 	}
 }
@@ -416,7 +416,7 @@ func (m *model) restartVoter(w *world, n int) {
 	for h := range w.holders {
 		if m.has(leaves) && has(m.faulty[h], n) {
 			next := *w
-			notice := m.onVoter(&next, n, call{action: leave, datagram: datagram{holder: uint8(h), boot: w.holders[h].boot}})
+			notice := m.onVoter(&next, n, call{action: leave, holder: uint8(h), boot: w.holders[h].boot})
 			m.transmit(next, n, notice)
 		}
 	}

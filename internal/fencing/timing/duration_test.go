@@ -23,7 +23,7 @@ func TestShortDuration(t *testing.T) {
 		"on_mesh_loss hold":  {func(n *Node, _ *Group) { n.HoldOnMeshLoss = true }, 0, BrakeKept},
 		"beside keepalived":  {func(_ *Node, g *Group) { g.HasOutsider = true }, 0, BrakeKeepalived},
 	} {
-		node := Node{Ability: Ability{RealTime: true, Gated: true}, Long: LongDuration(time.Second), Auto: time.Second}
+		node := Node{RealTime: true, Gated: true, Long: LongDuration(time.Second), Auto: time.Second}
 		group := Group{Speed: SpeedAuto}
 		c.edit(&node, &group)
 		if got, brake := ShortDuration(node, group); got != c.want || brake != c.brake {

@@ -56,7 +56,7 @@ func TestTimersKeepTheirOrder(t *testing.T) {
 		speed := timing.Speed(fmt.Sprintf("%d.%03d", ms/1000, ms%1000))
 		orders := speedOrders(speed)
 		for _, interval := range advertIntervals {
-			node := timing.Node{Ability: timing.Ability{RealTime: true, Gated: true}, Long: timing.LongDuration(interval)}
+			node := timing.Node{RealTime: true, Gated: true, Long: timing.LongDuration(interval)}
 			d, brake := timing.ShortDuration(node, timing.Group{Speed: speed})
 			if brake != "" {
 				t.Fatalf("failover_speed %s with advert_int %s gets no short lease: %s", speed, interval, brake)

@@ -24,7 +24,7 @@ func (r *renewals) ask(lost, unanswered bool) (request, promise int, err error) 
 	r.t.Helper()
 	r.clock += 37_500_000
 	r.round++
-	m := Message{Header: Header{Type: TypeRequest, Sent: r.clock}, Request: lease.Request{Boot: 1 << 60, Round: r.round, Duration: r.term, Set: 5}}
+	m := Message{Type: TypeRequest, Sent: r.clock, Request: lease.Request{Boot: 1 << 60, Round: r.round, Duration: r.term, Set: 5}}
 	d := seal(r.t, r.holder, &m)
 	if request = len(d); lost {
 		return request, 0, nil
@@ -36,7 +36,7 @@ func (r *renewals) ask(lost, unanswered bool) (request, promise int, err error) 
 	if diff := cmp.Diff(m.Request, got.Request); diff != "" || got.Sent != r.clock {
 		r.t.Fatalf("sent %d: %s", got.Sent, diff)
 	}
-	m = Message{Header: Header{Type: TypePromise, Sent: r.clock + 7}, Promise: lease.Answer{Boot: 1 << 60, Round: r.round, Session: 9, Set: 5, Consent: lease.Agrees}}
+	m = Message{Type: TypePromise, Sent: r.clock + 7, Promise: lease.Answer{Boot: 1 << 60, Round: r.round, Session: 9, Set: 5, Consent: lease.Agrees}}
 	if r.olderVoter {
 		m.Promise.Consent = lease.Unsupported
 	}
@@ -114,7 +114,7 @@ func TestBriefDatagramsAreSealed(t *testing.T) {
 	if _, _, err := r.ask(false, false); err != nil {
 		t.Fatal(err)
 	}
-	d := seal(t, holder, &Message{Header: Header{Type: TypeRequest, Sent: r.clock + 1}, Request: lease.Request{Boot: 1 << 60, Round: r.round + 1, Duration: r.term, Set: 5}})
+	d := seal(t, holder, &Message{Type: TypeRequest, Sent: r.clock + 1, Request: lease.Request{Boot: 1 << 60, Round: r.round + 1, Duration: r.term, Set: 5}})
 	if len(d) != briefSize {
 		t.Fatalf("%d bytes", len(d))
 	}

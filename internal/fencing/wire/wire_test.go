@@ -54,30 +54,30 @@ func messages() []Message {
 	v4 := NewTag(4, 51, addrs("10.0.0.101", "10.0.0.100"))
 	v6 := NewTag(6, 52, addrs("2001:db8::100", "fe80::1"))
 	return []Message{
-		{Header: Header{Type: TypeAdvert, Sent: 5}, Tag: v4, Advert: Advert{Priority: 100, Interval: time.Second, Source: netip.MustParseAddr("10.0.0.1")}},
-		{Header: Header{Type: TypeAdvert}, Tag: v6, Advert: Advert{Interval: 10 * time.Millisecond, Source: netip.MustParseAddr("fe80::5")}},
-		{Header: Header{Type: TypeQuery}, Tag: v4, Nonce: 9, About: lb3},
-		{Header: Header{Type: TypeAnswer}, Tag: v6, Nonce: 9, Answer: veto.Answer{Kind: veto.Holding, Candidate: true, Priority: 255, AdvertAge: 900 * time.Millisecond, LANHeard: veto.Never, Source: netip.MustParseAddr("fe80::5")}},
-		{Header: Header{Type: TypeAnswer}, Tag: v4, Nonce: 10, Answer: veto.Answer{Kind: veto.UnknownKind, AdvertAge: veto.Never, LANHeard: 0}},
-		{Header: Header{Type: TypeUnheard}, Tag: v4, Nonce: 1 << 63},
-		{Header: Header{Type: TypeYield}, Tag: v4, Nonce: 2},
-		{Header: Header{Type: TypeDecline}, Tag: v4, Nonce: 3},
-		{Header: Header{Type: TypePacket}, Tag: v4, Packet: Packet{Source: netip.MustParseAddr("10.0.0.1"), PDU: []byte{0x31, 51, 100, 0}}},
-		{Header: Header{Type: TypeVerify}, Tag: v6, Nonce: 4},
-		{Header: Header{Type: TypeVerified}, Tag: v6, Nonce: 4, Seen: Seen{Outcome: veto.Answered, Address: netip.MustParseAddr("2001:db8::100"), MAC: [6]byte{2, 5: 9}}},
-		{Header: Header{Type: TypeReleased}, Tag: v4},
-		{Header: Header{Type: TypeRequest}, Request: lease.Request{
+		{Type: TypeAdvert, Sent: 5, Tag: v4, Advert: Advert{Priority: 100, Interval: time.Second, Source: netip.MustParseAddr("10.0.0.1")}},
+		{Type: TypeAdvert, Tag: v6, Advert: Advert{Interval: 10 * time.Millisecond, Source: netip.MustParseAddr("fe80::5")}},
+		{Type: TypeQuery, Tag: v4, Nonce: 9, About: lb3},
+		{Type: TypeAnswer, Tag: v6, Nonce: 9, Answer: veto.Answer{Kind: veto.Holding, Candidate: true, Priority: 255, AdvertAge: 900 * time.Millisecond, LANHeard: veto.Never, Source: netip.MustParseAddr("fe80::5")}},
+		{Type: TypeAnswer, Tag: v4, Nonce: 10, Answer: veto.Answer{Kind: veto.UnknownKind, AdvertAge: veto.Never, LANHeard: 0}},
+		{Type: TypeUnheard, Tag: v4, Nonce: 1 << 63},
+		{Type: TypeYield, Tag: v4, Nonce: 2},
+		{Type: TypeDecline, Tag: v4, Nonce: 3},
+		{Type: TypePacket, Tag: v4, Packet: Packet{Source: netip.MustParseAddr("10.0.0.1"), PDU: []byte{0x31, 51, 100, 0}}},
+		{Type: TypeVerify, Tag: v6, Nonce: 4},
+		{Type: TypeVerified, Tag: v6, Nonce: 4, Seen: Seen{Outcome: veto.Answered, Address: netip.MustParseAddr("2001:db8::100"), MAC: [6]byte{2, 5: 9}}},
+		{Type: TypeReleased, Tag: v4},
+		{Type: TypeRequest, Request: lease.Request{
 			Boot: 3, Round: 4, Duration: time.Second, Set: 5, Claims: []lease.Claim{{Address: 6, Epoch: 7, Held: true}, {Address: 8, Epoch: 9, Rank: 100}}, Releases: []lease.Address{10},
 		}},
-		{Header: Header{Type: TypePromise}, Promise: lease.Answer{
+		{Type: TypePromise, Promise: lease.Answer{
 			Boot: 3, Round: 4, Session: 1 << 63, Set: 5, Consent: lease.Agrees, Refused: []lease.Refusal{{Address: 6, Epoch: 7, Owner: lb3, Left: time.Second}},
 		}},
-		{Header: Header{Type: TypePromise}, Promise: lease.Answer{Boot: 3, Round: 4, Set: 5, Wait: time.Second}},
-		{Header: Header{Type: TypeRequest}, Request: lease.Request{
+		{Type: TypePromise, Promise: lease.Answer{Boot: 3, Round: 4, Set: 5, Wait: time.Second}},
+		{Type: TypeRequest, Request: lease.Request{
 			Boot: 3, Round: 5, Duration: time.Second, UrgentDuration: time.Millisecond, Set: 5, Claims: []lease.Claim{{Address: 6, Held: true, Urgent: true}, {Address: 8, Urgent: true}},
 		}},
-		{Header: Header{Type: TypeRequest}, Request: lease.Request{Boot: 3, Round: 6, Duration: time.Second, Set: 5, Releases: []lease.Address{10}, Shorten: true}},
-		{Header: Header{Type: TypePromise}, Promise: lease.Answer{Boot: 3, Round: 6, Session: 1, Set: 5, Consent: lease.Agrees, Tail: lease.HasTail}},
+		{Type: TypeRequest, Request: lease.Request{Boot: 3, Round: 6, Duration: time.Second, Set: 5, Releases: []lease.Address{10}, Shorten: true}},
+		{Type: TypePromise, Promise: lease.Answer{Boot: 3, Round: 6, Session: 1, Set: 5, Consent: lease.Agrees, Tail: lease.HasTail}},
 	}
 }
 
@@ -101,7 +101,7 @@ func TestLargestMessageFits(t *testing.T) {
 	for i := range 100 {
 		many = append(many, netip.AddrFrom16([16]byte{0x20, 1, 15: byte(i)}))
 	}
-	request, promise := Message{Header: Header{Type: TypeRequest}}, Message{Header: Header{Type: TypePromise}}
+	request, promise := Message{Type: TypeRequest}, Message{Type: TypePromise}
 	request.Request.UrgentDuration = time.Second
 	for range lease.MaxClaims {
 		request.Request.Claims = append(request.Request.Claims, lease.Claim{})

@@ -144,7 +144,7 @@ func (s *portScan) testPort(ctx context.Context, g *segment) (hasProbed bool) {
 	misses, holds := 0, false
 	for n := 0; n < len(t.hosts)*probes && misses < probes; n++ {
 		snap := s.proc.LastSnapshot()
-		request := lan.Request{Target: lan.Target{Dev: g.dev, Addr: t.hosts[0]}}
+		request := lan.Request{Dev: g.dev, Addr: t.hosts[0]}
 		request.Fallback, holds = heldAddress(&snap, g)
 		r, err := s.lan.Probe(ctx, request)
 		if r.Replied() {

@@ -134,7 +134,7 @@ func (s *portScan) findProxies(ctx context.Context, g *segment, near netip.Addr,
 		if !slices.ContainsFunc(untested, func(mac netif.MAC) bool { return !slices.Contains(proxies, mac) }) {
 			break
 		}
-		r, err := s.lan.Probe(ctx, lan.Request{Target: lan.Target{Dev: g.dev, Addr: a}, Slow: true})
+		r, err := s.lan.Probe(ctx, lan.Request{Dev: g.dev, Addr: a, Slow: true})
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

@@ -60,7 +60,7 @@ func (q *neighbourProbe) probe(iso *Isolation, snap *ipc.Snapshot, dev string, m
 		return
 	}
 	target := cmp.Or(q.responder, list[q.misses%len(list)])
-	r, err := iso.lan.Probe(iso.ctx, lan.Request{Target: lan.Target{Dev: dev, Addr: target}, Urgent: meshed && q.misses < silentMisses})
+	r, err := iso.lan.Probe(iso.ctx, lan.Request{Dev: dev, Addr: target, Urgent: meshed && q.misses < silentMisses})
 	switch {
 	case err != nil || iso.lan.Support(lan.LAN{Dev: dev, Six: target.Is6()}) == lan.AllDropped:
 		q.misses, q.silent = 0, false

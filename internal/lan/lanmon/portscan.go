@@ -210,7 +210,7 @@ func (s *portScan) currentHolder(ctx context.Context, g *segment, a netip.Addr, 
 }
 
 func (s *portScan) probeFloating(ctx context.Context, g *segment, a netip.Addr, h *holderState) (lan.Record, error) {
-	return s.lan.Probe(ctx, lan.Request{Target: lan.Target{Dev: g.dev, Addr: a, Held: h.here}, FromZero: true, Slow: true})
+	return s.lan.Probe(ctx, lan.Request{Dev: g.dev, Addr: a, Held: h.here, FromZero: true, Slow: true})
 }
 
 // probe probes one address and follows up on the replies.

@@ -147,7 +147,7 @@ func (s *session) notify(n notice) error {
 		return nil
 	}
 	up := uint64(n.at.Sub(s.agent.begun) / (10 * time.Millisecond))
-	all := append([]VarBind{{Name: sysUpTime, Value: Value{Type: TimeTicks, Number: up}}}, n.vars...)
+	all := append([]VarBind{{Name: sysUpTime, Type: TimeTicks, Number: up}}, n.vars...)
 	return s.send(&PDU{Kind: Notify, Vars: all})
 }
 

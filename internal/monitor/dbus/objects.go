@@ -141,13 +141,14 @@ const (
 
 // root returns the path prefix of a daemon's objects.
 func root(c *settings.DBus) string {
-	path := base
+	var path strings.Builder
+	path.WriteString(base)
 	for _, part := range []string{c.Namespace, c.Instance} {
 		if part != "" {
-			path += "/" + clean(part)
+			path.WriteString("/" + clean(part))
 		}
 	}
-	return path
+	return path.String()
 }
 
 func vrrpPath(c *settings.DBus) dbus.ObjectPath { return dbus.ObjectPath(root(c) + "/Vrrp") }

@@ -16,7 +16,7 @@ type varBind = agentx.VarBind
 var snmpTrapOID = oid{1, 3, 6, 1, 6, 3, 1, 1, 4, 1, 0}
 
 func trap(kind oid, vars ...varBind) []varBind {
-	return append([]varBind{{Name: snmpTrapOID, Value: value{Type: agentx.ObjectID, ID: kind}}}, vars...)
+	return append([]varBind{{Name: snmpTrapOID, Type: agentx.ObjectID, ID: kind}}, vars...)
 }
 
 func bind(name oid, v value) varBind { return varBind{Name: name, Value: v} }

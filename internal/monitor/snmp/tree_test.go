@@ -107,7 +107,7 @@ func TestPreviousMasterIsRemembered(t *testing.T) {
 		{ipc.InstanceStatus{State: "MASTER", Heard: heard}, "10.0.0.3"},
 		{ipc.InstanceStatus{State: "BACKUP", Heard: heard, Master: "10.0.0.2"}, "10.0.0.2"},
 	} {
-		r := router{instance: instance{now: &c.now}}
+		r := router{now: &c.now}
 		if got := r.master().String(); got != c.want {
 			t.Errorf("%+v: %s, want %s", c.now, got, c.want)
 		}

@@ -20,10 +20,9 @@ type activeConfig struct {
 }
 
 func newActiveConfig(cfg *settings.Control) *activeConfig {
-	c := &activeConfig{skipped: cfg.Unmade, forOthers: cfg.ForOthers, policies: cfg.Policies, Text: push.Text{
+	c := &activeConfig{skipped: cfg.Unmade, forOthers: cfg.ForOthers, policies: cfg.Policies,
 		Mark: cfg.InForce, Hash: cfg.InForce.Hash, NodeID: cfg.NodeID, Name: cfg.NodeName, OwnFile: cfg.OwnFile, OwnPolicy: cfg.OwnPolicy,
-		NewErrors: cfg.NewErrors.Keys, Interfaces: cfg.Interfaces, OwnName: cfg.OwnName,
-	}}
+		NewErrors: cfg.NewErrors.Keys, Interfaces: cfg.Interfaces, OwnName: cfg.OwnName}
 	if cfg.Mesh != nil {
 		c.Policy = cfg.Mesh.Fencing.Policy
 		c.DataDir, c.Mesh = cfg.Mesh.DataDir, cfg.Mesh

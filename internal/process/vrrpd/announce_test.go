@@ -121,7 +121,7 @@ func TestGateKnowsAddressesBeforeTheirLease(t *testing.T) {
 	address := netip.AddrFrom4([4]byte{10, 0, 0, 1})
 	i := &instance{settings: &settings.Instance{Policy: config.PolicyQuorum}, leases: true, holding: true, vips: []netip.Addr{address}}
 	p := &process{log: slog.New(slog.DiscardHandler), instances: []*instance{i}, planner: plan.New()}
-	p.gates = gates{log: p.log, event: p.event, send: p.send, pendingUpdate: pendingUpdate{stale: true}, shared: gateDeadlines{ports: &ports{}}}
+	p.gates = gates{log: p.log, event: p.event, send: p.send, stale: true, shared: gateDeadlines{ports: &ports{}}}
 	p.cfg.GateID = 7
 	loop, err := speaker.NewLoop()
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/keepmesh/keepmesh/internal/fencing"
 	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
 // Only an unusable active key keeps the instance from running.
@@ -41,7 +40,7 @@ func TestUnusableKeys(t *testing.T) {
 func TestReloadReadsKeysAgain(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "key")
 	inst := &settings.Instance{HMAC: &settings.HMAC{Keys: []settings.HMACKey{{ID: 1, Spec: "file:" + file}}, Active: 1}}
-	cfg := settings.VRRP{Instances: []*settings.Instance{inst, {PacketSettings: speaker.PacketSettings{TTL: 1}}}}
+	cfg := settings.VRRP{Instances: []*settings.Instance{inst, {TTL: 1}}}
 	cfg.Router.Instances = []vrrp.InstanceConfig{{Name: "A"}, {Name: "B"}}
 	p := &process{log: slog.New(slog.DiscardHandler)}
 	cfg.ReadKeys(nil)

@@ -35,7 +35,7 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 		}
 		p.speaker.Guard.HandleConflict(i.id, c.VIP)
 		i.defence.Claimed(now, &defence.Claim{
-			Address: defence.Address{Dev: dev, IP: c.VIP}, MAC: c.MAC,
+			Dev: dev, IP: c.VIP, MAC: c.MAC,
 			IsMember:  p.speaker.MemberWithMAC(c.MAC) != "",
 			IsLeased:  i.leases && i.leased != 0,
 			IsStalled: p.gates.shut(i) || p.gates.silentFor(now, i) > 0,

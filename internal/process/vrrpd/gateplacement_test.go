@@ -23,7 +23,7 @@ func leasedHolder(t *testing.T) *process {
 	i := &instance{settings: &settings.Instance{Policy: config.PolicyQuorum}, leases: true, holding: true, vips: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}
 	p := &process{log: slog.New(slog.DiscardHandler), instances: []*instance{i}, planner: plan.New()}
 	p.cfg.GateID = 7
-	p.gates = gates{log: p.log, event: p.event, send: p.send, shared: gateDeadlines{ports: &ports{}}, placement: placement{worker: worker}}
+	p.gates = gates{log: p.log, event: p.event, send: p.send, shared: gateDeadlines{ports: &ports{}}, worker: worker}
 	t.Cleanup(func() {
 		p.gates.leave(&p.cfg, p.instances)
 		p.gates.ended.Wait()

@@ -19,7 +19,7 @@ type statics struct {
 }
 
 func staticOwner(s *settings.Static) plan.Owner {
-	return plan.Owner{ID: plan.Static, Want: plan.Want{Addresses: s.Addresses, Routes: s.Routes, Rules: s.Rules, Loose: plan.Places(s.Loose)}}
+	return plan.Owner{ID: plan.Static, Addresses: s.Addresses, Routes: s.Routes, Rules: s.Rules, Loose: plan.Places(s.Loose)}
 }
 
 // addStatics adds all static objects of a new configuration.

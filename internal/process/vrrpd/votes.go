@@ -48,7 +48,7 @@ func (v *votes) receiveSpeeds(part *ipc.Speeds) {
 		v.speeds = nil
 	}
 	for _, x := range part.List {
-		v.speeds = append(v.speeds, timing.PeerSpeed{Router: timing.Router{VRID: x.VRID, Address: x.Address}, Speed: timing.Speed(x.Speed), Node: x.Node})
+		v.speeds = append(v.speeds, timing.PeerSpeed{VRID: x.VRID, Address: x.Address, Speed: timing.Speed(x.Speed), Node: x.Node})
 	}
 	if part.Last {
 		v.speaker.SetPeerSpeeds(v.speeds)

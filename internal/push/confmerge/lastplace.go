@@ -161,13 +161,13 @@ func withNamedPriorities(b *config.Bundle, ids []string, places map[string]int) 
 		if places[name] == 0 || !isPriority(text.statement(at)) {
 			continue
 		}
-		var lines string
+		var lines strings.Builder
 		for _, id := range ids {
 			if rest, applies := lineFor(id, text.line(at)); applies {
-				lines += marking("@"+id, rest)
+				lines.WriteString(marking("@"+id, rest))
 			}
 		}
-		text.replace(at, lines)
+		text.replace(at, lines.String())
 	}
 	if len(text.replaced) == 0 {
 		return nil
@@ -187,7 +187,8 @@ func withDefaultPriorities(b *config.Bundle, ids []string, places map[string]int
 		if id, _, isMarked := marked(text.line(i.Pos)); isMarked {
 			mark = "@" + id
 		}
-		lines := "    # for hosts that have no @ line below\n" + marking(mark, fmt.Sprintf("    priority %d", places[i.Name]))
+		var lines strings.Builder
+		lines.WriteString("    # for hosts that have no @ line below\n" + marking(mark, fmt.Sprintf("    priority %d", places[i.Name])))
 		var stated []config.Pos
 		for _, r := range named {
 			theirs := r.instances[i.Name]
@@ -197,11 +198,11 @@ func withDefaultPriorities(b *config.Bundle, ids []string, places map[string]int
 			if at, isStated := r.priorityAt[i.Name]; isStated {
 				stated = append(stated, at)
 			} else {
-				lines += marking("@"+r.id, fmt.Sprintf("priority %d", theirs.Priority))
+				lines.WriteString(marking("@"+r.id, fmt.Sprintf("priority %d", theirs.Priority)))
 			}
 		}
 		at := placeOfDefault(text, i, stated)
-		text.replace(at, lines+text.line(at)+"\n")
+		text.replace(at, lines.String()+text.line(at)+"\n")
 	}
 	return text.bundle()
 }

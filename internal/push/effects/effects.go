@@ -138,7 +138,7 @@ func incompatibility(was, is *config.Instance) string {
 }
 
 func changedCheck(c *config.Change) string {
-	for _, part := range strings.Split(c.Path, " > ") {
+	for part := range strings.SplitSeq(c.Path, " > ") {
 		word, _, _ := strings.Cut(part, " ")
 		if word == "vrrp_script" || strings.HasSuffix(word, "_CHECK") || strings.HasSuffix(word, "_GET") || word == "PING" {
 			return c.Path

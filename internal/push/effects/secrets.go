@@ -58,7 +58,7 @@ func HiddenLine(text string) int {
 	n := 0
 	for line := range strings.Lines(text) {
 		n++
-		if at := strings.Index(line, mask); at >= 0 && !strings.ContainsAny(line[:at], "#!") {
+		if before, _, ok := strings.Cut(line, mask); ok && !strings.ContainsAny(before, "#!") {
 			return n
 		}
 	}

@@ -185,13 +185,13 @@ func TestCheckersAreTranslated(t *testing.T) {
 	}
 	ssl.URLs[1].Regex = nil
 	targets := []probe.Target{
-		&probe.TCP{Conn: probe.Conn{To: to("10.0.0.2:80"), Timeout: 2 * second}},
-		&probe.HTTP{Conn: probe.Conn{To: to("10.0.0.2:80"), Timeout: 5 * second}, TLS: &probe.TLS{SNI: true}, URLs: []probe.URL{
+		&probe.TCP{To: to("10.0.0.2:80"), Timeout: 2 * second},
+		&probe.HTTP{To: to("10.0.0.2:80"), Timeout: 5 * second, TLS: &probe.TLS{SNI: true}, URLs: []probe.URL{
 			{Path: "/a", Host: "url.example", ServerName: "url.example", Status: []probe.StatusRange{{First: 200, Last: 299}},
 				Digest: []byte("\x9b\x3a\x0c\x85\xa8\x87\xa2\x56\xd6\x93\x9d\xa8\x8a\xab\xd8\xcd")},
 			{Path: "/b", Host: "check.example", ServerName: "check.example", Status: []probe.StatusRange{{First: 200, Last: 204}, {First: 301, Last: 301}}},
 		}},
-		&probe.HTTP{Conn: probe.Conn{To: to("10.0.0.33:81"), Timeout: 5 * second, Via: &probe.Via{Source: to("10.0.0.7:0"), Mark: 3}}, Protocol: probe.HTTP11,
+		&probe.HTTP{To: to("10.0.0.33:81"), Timeout: 5 * second, Via: &probe.Via{Source: to("10.0.0.7:0"), Mark: 3}, Protocol: probe.HTTP11,
 			URLs: []probe.URL{{Path: "/", Host: "rs.example", Status: []probe.StatusRange{{First: 200, Last: 299}}}}},
 		&probe.Misc{Timeout: 7 * second, Dynamic: true},
 		nil, nil,

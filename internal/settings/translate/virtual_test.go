@@ -196,10 +196,10 @@ vrrp_instance A {
 	}
 	from := func(s string) netip.Prefix { return netip.MustParsePrefix(s + "/32") }
 	wantRules := []netif.Rule{
-		{From: from("10.9.0.1"), Table: 100, Priority: 5, Selector: netif.Selector{IPProto: 6, SPort: [2]uint16{1000, 2000}, DPort: [2]uint16{80, 80}}},
-		{From: from("10.9.0.2"), Table: 100, Priority: 6, Mark: 8, Mask: 15, Selector: netif.Selector{
-			UIDs: [2]uint32{5, 9}, HasUIDs: true, TunnelID: 77, Suppress: netif.SuppressIfs{Group: 4, Set: true}}},
-		{From: from("10.9.0.3"), Table: 100, Priority: 7, Selector: netif.Selector{Realms: 1<<16 | 2}},
+		{From: from("10.9.0.1"), Table: 100, Priority: 5, IPProto: 6, SPort: [2]uint16{1000, 2000}, DPort: [2]uint16{80, 80}},
+		{From: from("10.9.0.2"), Table: 100, Priority: 6, Mark: 8, Mask: 15,
+			UIDs: [2]uint32{5, 9}, HasUIDs: true, TunnelID: 77, Suppress: netif.SuppressIfs{Group: 4, Set: true}},
+		{From: from("10.9.0.3"), Table: 100, Priority: 7, Realms: 1<<16 | 2},
 		{From: from("10.9.0.4"), Priority: 8, Action: unix.FR_ACT_GOTO, Goto: 600},
 	}
 	if diff := cmp.Diff(wantRules, got.Instances[0].Rules, cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); diff != "" {

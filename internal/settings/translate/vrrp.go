@@ -174,11 +174,9 @@ func (t *translator) instance(i *config.Instance) (vrrp.InstanceConfig, settings
 		AskPermit: t.asks(i),
 	}
 	s := settings.Instance{
-		PacketSettings: speaker.PacketSettings{
-			Group: i.McastDstIP, CheckUnicastSrc: i.CheckUnicastSrc, TTL: 255, SkipCheckAdvAddr: i.SkipCheckAdvAddr,
-			OwnerIgnore: i.OwnerIgnoreAdverts && i.Priority == int(vrrp.Owner),
-		},
-		TrackSrc: i.TrackSrcIP || i.Interface == "" || i.OwnPeers(), LANProbe: i.LANProbe, Policy: t.policy(i), Speed: t.speed(i),
+		Group: i.McastDstIP, CheckUnicastSrc: i.CheckUnicastSrc, TTL: 255, SkipCheckAdvAddr: i.SkipCheckAdvAddr,
+		OwnerIgnore: i.OwnerIgnoreAdverts && i.Priority == int(vrrp.Owner),
+		TrackSrc:    i.TrackSrcIP || i.Interface == "" || i.OwnPeers(), LANProbe: i.LANProbe, Policy: t.policy(i), Speed: t.speed(i),
 		Scripts:   t.scripts(i),
 		YieldLost: cmp.Or(i.LostAddress, t.c.Global.LostAddress) == config.LostYield, NoAccept: !i.Accept && i.Priority != int(vrrp.Owner), ExtraIf: i.GARP.ExtraIf, ExtraIfAll: i.GARP.ExtraIfAll,
 	}

@@ -109,7 +109,7 @@ func lines(text string) string {
 
 var statements = func() map[string]bool {
 	set := map[string]bool{}
-	for _, w := range strings.Fields(`connect_ip connect_port bindto bind_if fwmark connect_timeout delay_loop delay_before_retry retry warmup
+	for w := range strings.FieldsSeq(`connect_ip connect_port bindto bind_if fwmark connect_timeout delay_loop delay_before_retry retry warmup
 		url path status_code digest regex regex_no_match regex_options regex_min_offset regex_max_offset virtualhost http_protocol fast_recovery enable_sni
 		helo_name type name payload require_reply min_reply_length misc_path misc_timeout misc_dynamic track_file weight
 		TCP_CHECK HTTP_GET SSL_GET SMTP_CHECK DNS_CHECK UDP_CHECK PING_CHECK MISC_CHECK FILE_CHECK`) {

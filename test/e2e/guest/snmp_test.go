@@ -80,7 +80,7 @@ func TestServersBySNMPEqualKeepalived(t *testing.T) {
 		f.stop(proc)
 		// Checks finish in any order, so the number of live servers in a trap varies.
 		var received []string
-		for _, line := range strings.Split(traps.Output()[before:], "\n") {
+		for line := range strings.SplitSeq(traps.Output()[before:], "\n") {
 			if _, trap, ok := strings.Cut(line, "OID: "+checkerMIB); ok {
 				received = append(received, alive.ReplaceAllString(trap, "$1 N"))
 			}

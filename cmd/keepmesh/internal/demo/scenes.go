@@ -129,16 +129,16 @@ func (d *demo) beside(ours lab.Report, cut time.Duration, theirs lab.Report, the
 		r    lab.Report
 		cut  time.Duration
 	}{{"keepmesh", ours, cut}, {"keepalived", theirs, theirCut}} {
-		row := ""
+		var row strings.Builder
 		for n := range besideCells {
 			from := x.cut + time.Duration(n-besideBefore)*besideCell
 			if w := x.r.Window(from, from+besideCell); w.LongestOutage > besideCell/2 {
-				row += d.screen.paint("90", d.screen.empty)
+				row.WriteString(d.screen.paint("90", d.screen.empty))
 			} else {
-				row += d.screen.paint("32", d.screen.full)
+				row.WriteString(d.screen.paint("32", d.screen.full))
 			}
 		}
-		fmt.Fprintf(d.out, "%s%-10s  %s  %s ms\n", sceneIndent, x.name, row, ms(x.r.Window(x.cut, x.cut+(besideCells-besideBefore)*besideCell).LongestOutage))
+		fmt.Fprintf(d.out, "%s%-10s  %s  %s ms\n", sceneIndent, x.name, row.String(), ms(x.r.Window(x.cut, x.cut+(besideCells-besideBefore)*besideCell).LongestOutage))
 	}
 	d.tell("%s%s power lost", strings.Repeat(" ", 12+besideBefore), d.screen.under)
 }

@@ -44,7 +44,7 @@ func Run(ctx context.Context, q Query, out io.Writer) error {
 		return fmt.Errorf("%w '%s'; say 1.0, 1.0c or 1.1", ErrProtocol, q.Protocol)
 	}
 	h := &probe.HTTP{
-		Conn:     probe.Conn{To: q.Server, Timeout: q.Timeout},
+		To: q.Server, Timeout: q.Timeout,
 		Protocol: protocol,
 		URLs:     []probe.URL{{Path: q.Path, Host: q.VirtualHost, ServerName: q.VirtualHost}},
 	}

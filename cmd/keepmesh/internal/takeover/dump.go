@@ -91,14 +91,14 @@ func dumpPaths(pid string, g *config.Global) (parent, vrrp, checks string) {
 func awaitDump(names []string) (string, error) {
 	previous := ""
 	for end := time.Now().Add(dumpTime); time.Now().Before(end); time.Sleep(dumpPollInterval) {
-		text := ""
+		var text strings.Builder
 		for _, name := range slices.Compact(slices.Clone(names)) {
-			text += readOwnFile(name)
+			text.WriteString(readOwnFile(name))
 		}
-		if text == previous && strings.HasSuffix(text, "\n") {
-			return text, nil
+		if text.String() == previous && strings.HasSuffix(text.String(), "\n") {
+			return text.String(), nil
 		}
-		previous = text
+		previous = text.String()
 	}
 	return "", fmt.Errorf("the daemon has not written %s on SIGUSR1", filepath.Base(names[0]))
 }

@@ -20,7 +20,7 @@ func TestGenerationGrowsOnlyWhenAnAddressChanges(t *testing.T) {
 	}
 	before := w.generation()
 	address, _ := netlink.ParseAddr("192.0.2.1/24")
-	if err := netlink.AddrAdd(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}, address); err != nil {
+	if err := netlink.AddrAdd(&netlink.Device{Name: "lo"}, address); err != nil {
 		t.Fatal(err)
 	}
 	if after := w.generation(); before > calls/10 || after == before {

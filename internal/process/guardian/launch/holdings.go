@@ -109,7 +109,7 @@ func (h *holdings) purge(instances ...plan.Owner) (removed int, err error) {
 	if err != nil {
 		return removed, errors.Join(append(errs, err)...)
 	}
-	dead := plan.Owner{ID: plan.ID(len(instances)), Want: plan.Want{Routes: h.Routes, Rules: h.Rules, Untouched: true}}
+	dead := plan.Owner{ID: plan.ID(len(instances)), Routes: h.Routes, Rules: h.Rules, Untouched: true}
 	for _, a := range h.Addresses {
 		if h.put(a) {
 			dead.Addresses = append(dead.Addresses, a)
@@ -206,7 +206,7 @@ func (h *holdings) unleased() (silent []netip.Addr, on []int, err error) {
 func instancesOf(v *settings.VRRP) (out []plan.Owner) {
 	for n, i := range v.Instances {
 		if v.Router.Instances[n].Priority != 255 {
-			out = append(out, plan.Owner{Want: plan.Want{Addresses: i.Addresses(), Routes: i.Routes, Rules: i.Rules, Home: i.Base, SparesOwn: true}})
+			out = append(out, plan.Owner{Addresses: i.Addresses(), Routes: i.Routes, Rules: i.Rules, Home: i.Base, SparesOwn: true})
 		}
 	}
 	return out

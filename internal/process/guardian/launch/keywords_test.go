@@ -160,7 +160,7 @@ func observers(t *testing.T) map[string][]string {
 	files, out := testFiles(t), map[string][]string{}
 	for line := range strings.Lines(string(list)) {
 		test, keywords, _ := strings.Cut(strings.TrimSpace(line), ": ")
-		for _, k := range strings.Fields(keywords) {
+		for k := range strings.FieldsSeq(keywords) {
 			name := k[strings.LastIndexByte(k, '/')+1:]
 			out[name] = append(out[name], files[test])
 		}

@@ -15,8 +15,8 @@ import (
 
 func TestOnlyADaemonForOtherWorkGetsItsOwnRunDir(t *testing.T) {
 	usual := filepath.Join(t.TempDir(), "keepmesh")
-	first := Options{ConfigFile: "/a.conf", NoLVS: true}
-	first.PIDFile = "/a.pid"
+	first := Options{ConfigFile: "/a.conf", NoLVS: true,
+		PIDFile: "/a.pid"}
 	first.ChooseRunDir(usual, Member)
 	if first.RunDir != usual {
 		t.Fatalf("the first daemon got %s", first.RunDir)
@@ -47,8 +47,8 @@ func TestOnlyADaemonForOtherWorkGetsItsOwnRunDir(t *testing.T) {
 
 func TestStandaloneDaemonLeavesTheUsualRunDirToTheMember(t *testing.T) {
 	usual := t.TempDir()
-	opt := Options{ConfigFile: "/b.conf"}
-	opt.PIDFile = "/b.pid"
+	opt := Options{ConfigFile: "/b.conf",
+		PIDFile: "/b.pid"}
 	opt.ChooseRunDir(usual, Standalone)
 	if err := errors.Join(os.Mkdir(opt.RunDir, 0o755), opt.identity().recordIn(opt.RunDir, 0o644)); err != nil {
 		t.Fatal(err)
