@@ -10,9 +10,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-//go:fix inline
-func rev(n uint64) *uint64 { return new(n) }
-
 func TestApply(t *testing.T) {
 	base, _ := Apply(State{}, Command{Version: 1, Op: OpPut, Key: "a", Value: []byte("1")})
 	lb1 := NodeRecord{UUID: "u1", Name: "lb1", Addr: "10.0.0.11:7946", Role: Voter}
@@ -28,13 +25,13 @@ func TestApply(t *testing.T) {
 	}{
 		{"put", base, Command{Op: OpPut, Key: "b", Value: []byte("2")}, Result{Revision: 2, Entry: Entry{[]byte("2"), 2}}, true},
 		{"put over", base, Command{Op: OpPut, Key: "a", Value: []byte("2")}, Result{Revision: 2, Entry: Entry{[]byte("2"), 2}}, true},
-		{"swap at its revision", base, Command{Op: OpPut, Key: "a", Value: []byte("2"), Expect: rev(1)}, Result{Revision: 2, Entry: Entry{[]byte("2"), 2}}, true},
-		{"swap at another revision", base, Command{Op: OpPut, Key: "a", Value: []byte("2"), Expect: rev(9)}, Result{Outcome: Conflict, Revision: 1, Entry: Entry{[]byte("1"), 1}}, false},
-		{"create what exists", base, Command{Op: OpPut, Key: "a", Expect: rev(0)}, Result{Outcome: Conflict, Revision: 1, Entry: Entry{[]byte("1"), 1}}, false},
-		{"create what does not", base, Command{Op: OpPut, Key: "b", Expect: rev(0)}, Result{Revision: 2, Entry: Entry{nil, 2}}, true},
+		{"swap at its revision", base, Command{Op: OpPut, Key: "a", Value: []byte("2"), Expect: new(uint64(1))}, Result{Revision: 2, Entry: Entry{[]byte("2"), 2}}, true},
+		{"swap at another revision", base, Command{Op: OpPut, Key: "a", Value: []byte("2"), Expect: new(uint64(9))}, Result{Outcome: Conflict, Revision: 1, Entry: Entry{[]byte("1"), 1}}, false},
+		{"create what exists", base, Command{Op: OpPut, Key: "a", Expect: new(uint64(0))}, Result{Outcome: Conflict, Revision: 1, Entry: Entry{[]byte("1"), 1}}, false},
+		{"create what does not", base, Command{Op: OpPut, Key: "b", Expect: new(uint64(0))}, Result{Revision: 2, Entry: Entry{nil, 2}}, true},
 		{"delete", base, Command{Op: OpDelete, Key: "a"}, Result{Revision: 2}, true},
 		{"delete what is not there", base, Command{Op: OpDelete, Key: "b"}, Result{Outcome: Missing, Revision: 1}, false},
-		{"delete at another revision", base, Command{Op: OpDelete, Key: "a", Expect: rev(7)}, Result{Outcome: Conflict, Revision: 1, Entry: Entry{[]byte("1"), 1}}, false},
+		{"delete at another revision", base, Command{Op: OpDelete, Key: "a", Expect: new(uint64(7))}, Result{Outcome: Conflict, Revision: 1, Entry: Entry{[]byte("1"), 1}}, false},
 		{"get", base, Command{Op: OpGet, Key: "a"}, Result{Revision: 1, Entry: Entry{[]byte("1"), 1}}, false},
 		{"get what is not there", base, Command{Op: OpGet, Key: "b"}, Result{Outcome: Missing, Revision: 1}, false},
 		{"name the cluster", base, Command{Op: OpCluster, Cluster: &Cluster{ID: "x"}}, Result{Revision: 2}, true},

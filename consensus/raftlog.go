@@ -40,7 +40,7 @@ func (l *raftLogger) Log(raftLevel hclog.Level, msg string, args ...any) {
 	key.WriteString(level.String() + msg)
 	for i := 0; i+1 < len(args); i += 2 {
 		if args[i] == "peer" || args[i] == "server-id" {
-			key.WriteString(fmt.Sprint(args[i+1]))
+			fmt.Fprint(&key, args[i+1])
 		}
 	}
 	if ok, repeats := l.quiet.Allow(key.String()); ok {

@@ -133,11 +133,11 @@ func (l *Lab) filter(ctx context.Context, what string, paths []Path, matches ...
 	table := fmt.Sprintf("fault%d", l.faultSeq.Add(1))
 	err := script.Attempt(func() {
 		var rules strings.Builder
-		rules.WriteString(fmt.Sprintf("table bridge %s {\n chain c {\n  type filter hook forward priority 0; policy accept;\n", table))
+		fmt.Fprintf(&rules, "table bridge %s {\n chain c {\n  type filter hook forward priority 0; policy accept;\n", table)
 		for _, p := range paths {
 			sides := script.Must(l.portMatch(p))
 			for _, m := range matches {
-				rules.WriteString(fmt.Sprintf("  %s %s counter drop\n", sides, m))
+				fmt.Fprintf(&rules, "  %s %s counter drop\n", sides, m)
 			}
 		}
 		script.Check(l.nft(ctx, rules.String()+" }\n}\n"))

@@ -103,11 +103,12 @@ func (m *Member) reachesMajority(ctx context.Context) bool {
 		if err != nil {
 			return false, err
 		}
-		return true, conn.Close()
+		conn.Close()
+		return true, nil
 	}
 	missing := status.Needed
-	for reached := range host.AsCompleted(voters, connect) {
-		if reached {
+	for reached, err := range host.AsCompleted(voters, connect) {
+		if reached && err == nil {
 			missing--
 		}
 		if missing == 0 {

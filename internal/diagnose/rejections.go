@@ -54,7 +54,7 @@ func (r *router) rejectionText(v *view, now time.Time) string {
 		return time.Duration(x.AgeMS)*time.Millisecond >= max(transient, 3*time.Duration(i.AdvertMS)*time.Millisecond)
 	})
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf("%s on %s rejected %s; the last came from %s", i.Name, v.node.Name, rejections(recent, "advert"), r.nameOf(i.Refuser)))
+	fmt.Fprintf(&text, "%s on %s rejected %s; the last came from %s", i.Name, v.node.Name, rejections(recent, "advert"), r.nameOf(i.Refuser))
 	var given []string
 	for verdict := range packet.Verdicts {
 		cause := packet.Verdict(verdict)

@@ -37,7 +37,6 @@ func TestNothingIsLostInTheMemoryFile(t *testing.T) {
 			t.Errorf("%s is a %s, which gob cannot encode", path, of)
 		case reflect.Struct:
 			for f := range of.Fields() {
-				f := f
 				if !f.IsExported() {
 					t.Errorf("%s.%s is not exported", path, f.Name)
 				}

@@ -172,9 +172,9 @@ func (w *worker) saveLog(c Case, o Outcome) error {
 		return nil
 	}
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf("%s, %s\n%s\n", c, w.system, strings.Join(o.Timeline, "\n")))
+	fmt.Fprintf(&text, "%s, %s\n%s\n", c, w.system, strings.Join(o.Timeline, "\n"))
 	for _, n := range w.site.nodes() {
-		text.WriteString(fmt.Sprintf("\n== %s\n%s", n.name, n.log()))
+		fmt.Fprintf(&text, "\n== %s\n%s", n.name, n.log())
 	}
 	if w.site.witness != nil {
 		text.WriteString("\n== witness\n" + w.site.witness.Output())
