@@ -60,9 +60,7 @@ func eventsCommand() *cobra.Command {
 			return err
 		}
 		from := since.at
-		if from.After(time.Now()) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: --since %s is in the future; for an earlier day, add its date\n", from.Local().Format(time.DateTime))
-		}
+		noteFutureSince(cmd, from)
 		if from.IsZero() && !follow {
 			from = time.Unix(0, 0) // without a time, the daemon leaves out the events on its disk
 		}
@@ -98,6 +96,12 @@ func eventsCommand() *cobra.Command {
 		return about.calm(cmd.OutOrStdout())
 	}
 	return cmd
+}
+
+func noteFutureSince(cmd *cobra.Command, since time.Time) {
+	if since.After(time.Now()) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "note: --since %s is in the future; for an earlier day, add its date\n", since.Local().Format(time.DateTime))
+	}
 }
 
 func printEvents(cmd *cobra.Command, list ...events.Event) (err error) {

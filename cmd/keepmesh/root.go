@@ -20,7 +20,7 @@ var commands = map[string]func() *cobra.Command{
 	"events": eventsCommand, "failover": failoverCommand, "maintenance": maintenanceCommand, "preflight": preflightCommand,
 	"rebalance": rebalanceCommand, "drill": drillCommand, "cluster": clusterCommand, "config": configCommand, "lvs": lvsCommand, "purge": purgeCommand,
 	"vrids": vridsCommand, "simulate": simulateCommand, "demo": demoCommand, "takeover": takeoverCommand, "man": manCommand,
-	"version": versionCommand, "ifdown": ifdownCommand,
+	"version": versionCommand, "ifdown": ifdownCommand, "moves": movesCommand,
 	"keepalived": otherHelp("keepalived [FLAGS]", "Run in place of keepalived, with its own flags and exit codes",
 		"  keepmesh keepalived -n -l -D -f /etc/keepalived/keepalived.conf\n  keepmesh keepalived -t"),
 	"genhash": otherHelp("genhash -s ADDRESS -p PORT -u PATH [FLAGS]", "Print the digest of a web page, for the digest keyword of HTTP_GET and SSL_GET",
@@ -32,7 +32,7 @@ var groups = []struct {
 	title string
 	names []string
 }{
-	{"Inspect the cluster:", []string{"status", "explain", "events", "lvs", "vrids"}},
+	{"Inspect the cluster:", []string{"status", "explain", "moves", "events", "lvs", "vrids"}},
 	{"Move addresses and test failovers:", []string{"failover", "maintenance", "rebalance", "drill", "simulate"}},
 	{"Set up and configure:", []string{"check", "takeover", "preflight", "cluster", "config", "reload"}},
 	{"Run the daemon:", []string{"run", "restart", "keepalived", "purge"}},

@@ -150,7 +150,7 @@ var AlarmKinds = []AlarmKind{
 	},
 	{
 		Name: OfFlapping, Severity: Warning, IsOwn: true, AllowsUpgrade: true,
-		Meaning: "faults keep moving an address to or from the node",
+		Meaning: "faults keep moving an address, between any nodes",
 	},
 	{
 		Name: OfBalancer, Severity: Warning, IsOwn: true, Reason: reasoncode.BalancerTrouble,

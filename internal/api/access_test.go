@@ -81,7 +81,7 @@ func TestRightsOfEveryRoute(t *testing.T) {
 	}
 	read := []string{
 		"GET /v1/cluster/events", "GET /v1/cluster/recover", "GET /v1/config", "GET /v1/config/differences", "GET /v1/events",
-		"GET /v1/explain", "GET /v1/holders", "GET /v1/lvs", "GET /v1/node", "GET /v1/status", "GET /v1/vrids",
+		"GET /v1/explain", "GET /v1/holders", "GET /v1/lvs", "GET /v1/moves", "GET /v1/node", "GET /v1/status", "GET /v1/vrids",
 	}
 	operate := slices.Concat(read, []string{
 		"POST /v1/failover", "POST /v1/maintenance", "POST /v1/rebalance", "POST /v1/lvs/drain", "POST /v1/lvs/undrain", "GET /v1/kv", "PUT /v1/kv", "DELETE /v1/kv",

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/diagnose/history"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/throttle"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -28,6 +29,8 @@ type Node interface {
 	Name() string
 	// NodeStatus returns this node's own report.
 	NodeStatus(ctx context.Context) status.Node
+	// Moves returns this node's copy of the history of moves.
+	Moves(ctx context.Context) history.Record
 	// Peers returns the gossip view and a transport to the members. Both are zero without a mesh.
 	Peers() (mesh.View, *http.Transport)
 	// WaitForMesh blocks briefly while the mesh is starting.
@@ -84,6 +87,7 @@ func (s *Server) routes() *http.ServeMux {
 	mux.HandleFunc("GET /v1/status", s.serveStatus)
 	mux.HandleFunc("GET /v1/explain", s.serveExplain)
 	mux.HandleFunc("GET /v1/holders", s.serveHolders)
+	mux.HandleFunc("GET /v1/moves", s.serveMoves)
 	mux.HandleFunc("GET /v1/events", s.serveEvents)
 	mux.HandleFunc("GET /v1/cluster/events", s.serveClusterEvents)
 	s.kvRoutes(mux)

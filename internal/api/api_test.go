@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/diagnose/history"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -33,6 +34,8 @@ func (n *fakeNode) NodeStatus(context.Context) status.Node         { return n.re
 func (n *fakeNode) Event(_ reasoncode.Code, _, text string)        { n.events = append(n.events, text) }
 
 func (n *fakeNode) Status(context.Context) status.Status { return status.Status{} }
+
+func (n *fakeNode) Moves(context.Context) history.Record { return history.Record{} }
 
 func (n *fakeNode) IsCutOff(context.Context, *ipc.InstanceStatus) bool { return n.cutOff }
 

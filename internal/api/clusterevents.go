@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -131,12 +132,6 @@ func (s *Server) pastEvents(ctx context.Context, q eventQuery, incomplete func(n
 			incomplete(n.Name)
 		}
 	}
-	return s.pastEventsOf(ctx, q, nodes, transport, eventIdleTimeout, incomplete)
-}
-
-// pastEventsOf is pastEvents for this node and the given ones. incomplete is called for each node
-// that has not sent all its events.
-func (s *Server) pastEventsOf(ctx context.Context, q eventQuery, nodes []mesh.Node, transport http.RoundTripper, timeout time.Duration, incomplete func(node string)) iter.Seq[events.Event] {
 	q.follow = false
 	return func(yield func(events.Event) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -151,7 +146,7 @@ func (s *Server) pastEventsOf(ctx context.Context, q eventQuery, nodes []mesh.No
 			}
 		}}
 		for _, n := range nodes {
-			all = append(all, prefetch(ctx, timeout, func(emit func(events.Event) error) error {
+			all = append(all, prefetch(ctx, eventIdleTimeout, func(emit func(events.Event) error) error {
 				return s.nodeEvents(ctx, &http.Client{Transport: transport}, &n, q, emit)
 			}, func() { incomplete(n.Name) }))
 		}
@@ -250,6 +245,17 @@ func (q *eventQuery) forNode(name string) url.Values {
 	return v
 }
 
+// MemberEvents reads the past events of another member after a sequence number and a time. Their times
+// are by this node's clock.
+func (s *Server) MemberEvents(ctx context.Context, n *mesh.Node, after uint64, from time.Time, emit func(events.Event) error) error {
+	_, transport := s.node.Peers()
+	if transport == nil {
+		return errors.New("this node is not in a cluster")
+	}
+	q := eventQuery{after: cursor{nodes: map[string]uint64{n.Name: after}}, from: from}
+	return s.nodeEvents(ctx, &http.Client{Transport: transport}, n, q, emit)
+}
+
 // nodeEvents reads the events of another node and converts their times to this node's clock.
 func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q eventQuery, emit func(events.Event) error) (err error) {
 	defer func() {
@@ -274,7 +280,7 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 	if res.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s replied %s", addr, res.Status)
 	}
-	offset := clockOffset(res.Header.Get(clockHeader), sent, time.Now())
+	offset := host.ClockOffset(res.Header.Get(host.ClockHeader), sent, time.Now())
 	scan := bufio.NewScanner(res.Body)
 	scan.Buffer(nil, 1<<20)
 	for scan.Scan() {
@@ -296,21 +302,4 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 		}
 	}
 	return scan.Err()
-}
-
-// clockHeader carries the wall clock of the responding node.
-const clockHeader = "Keepmesh-Clock"
-
-// clockTolerance is the clock difference that is too small to measure reliably.
-const clockTolerance = 200 * time.Millisecond
-
-// clockOffset returns what to add to another node's times to convert them to this node's clock.
-// That node read its clock at some time between sent and received, so a slow reply proves no offset.
-func clockOffset(theirs string, sent, received time.Time) time.Duration {
-	t, err := time.Parse(time.RFC3339Nano, theirs)
-	isOff := sent.Sub(t) > clockTolerance || t.Sub(received) > clockTolerance
-	if err != nil || !isOff {
-		return 0
-	}
-	return received.Sub(t)
 }

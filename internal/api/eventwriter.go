@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/events"
+	"github.com/keepmesh/keepmesh/internal/service/host"
 )
 
 // eventWriter writes events as one JSON object per line, or as server-sent events for a browser.
@@ -34,7 +35,7 @@ func newEventWriter(w http.ResponseWriter, r *http.Request, q *eventQuery) *even
 	}
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set(clockHeader, time.Now().Format(time.RFC3339Nano))
+	w.Header().Set(host.ClockHeader, time.Now().Format(time.RFC3339Nano))
 	out.flush() // so that the client knows it is connected before the first event
 	return out
 }

@@ -27,6 +27,7 @@ var lesserRights = map[string]right{
 	"GET /v1/node":               mayRead,
 	"GET /v1/explain":            mayRead,
 	"GET /v1/holders":            mayRead,
+	"GET /v1/moves":              mayRead,
 	"GET /v1/events":             mayRead,
 	"GET /v1/cluster/events":     mayRead,
 	"GET /v1/cluster/recover":    mayRead,

@@ -3,16 +3,13 @@ package api
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/diagnose"
 	"github.com/keepmesh/keepmesh/internal/service/host"
-	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -42,7 +39,7 @@ func (s *Server) serveCachedStatus(w http.ResponseWriter, r *http.Request) {
 		host.Refuse(w, http.StatusInternalServerError, err)
 		return
 	}
-	w.Header().Set(clockHeader, time.Now().Format(time.RFC3339Nano))
+	w.Header().Set(host.ClockHeader, time.Now().Format(time.RFC3339Nano))
 	w.Header().Set("Age", strconv.Itoa(int(time.Since(x.at).Seconds())))
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
@@ -83,32 +80,4 @@ func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {
 	var text strings.Builder
 	now.ExplainAll(&text, what)
 	host.Reply(w, client.Explained{Text: text.String()})
-}
-
-// defaultHoldersPeriod applies to a request without from.
-const defaultHoldersPeriod = time.Hour
-
-// serveHolders replies with who held each instance since a given time, and when nobody did.
-func (s *Server) serveHolders(w http.ResponseWriter, r *http.Request) {
-	q := host.QueryOf(r)
-	from := q.Time("from")
-	if q.Refused(w) {
-		return
-	}
-	if from.IsZero() {
-		from = time.Now().Add(-defaultHoldersPeriod)
-	}
-	now := s.node.Status(r.Context())
-	var incomplete []string
-	// Include members that replied although gossip has lost them: nobody else knows what they did.
-	view, transport := s.node.Peers()
-	nodes := slices.DeleteFunc(view.Nodes, func(n mesh.Node) bool {
-		return n.UUID == view.Self || !isReachable(&view, &n) && !now.Answers(n.Name)
-	})
-	past := slices.Collect(s.pastEventsOf(r.Context(), eventQuery{from: from}, nodes, transport, time.Second, func(node string) {
-		if now.Answers(node) {
-			incomplete = append(incomplete, node)
-		}
-	}))
-	host.Reply(w, diagnose.Courses(&now, from, past, incomplete))
 }

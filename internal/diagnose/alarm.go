@@ -273,6 +273,8 @@ func (c *alarmList) reported(in *Input) {
 	// An entry can have only one text.
 	type key struct{ text, try string }
 	from := map[key][]string{}
+	// Every node derives flapping from the same history, so one node's alarms stand for the cluster.
+	flappingFrom := ""
 	for _, x := range append([]status.Node{in.Self}, in.Others...) {
 		if !x.Live {
 			continue
@@ -283,6 +285,14 @@ func (c *alarmList) reported(in *Input) {
 				a.Reason = cmp.Or(a.Reason, status.KindOf(a.Kind).Reason)
 			}
 			a.At = localTime(&x, a.At, in.Now)
+			if a.Kind == status.OfFlapping {
+				flappingFrom = cmp.Or(flappingFrom, x.Name)
+				if flappingFrom == x.Name {
+					a.Node = ""
+					*c = append(*c, &alarm{Alarm: a})
+				}
+				continue
+			}
 			if a.Reason == reasoncode.TrafficDropped || a.Reason == reasoncode.CheckIneffective {
 				a.Incident = incident(a.Reason, "") // each line of the configuration has an alarm
 			}

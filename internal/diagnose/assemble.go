@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/diagnose/history"
 	"github.com/keepmesh/keepmesh/internal/fencing/lease"
 	"github.com/keepmesh/keepmesh/internal/fencing/veto"
 	"github.com/keepmesh/keepmesh/internal/util/phrase"
@@ -272,7 +273,7 @@ func (r *router) assemble(in *Input) status.Instance {
 		if f.inst.Excluded != nil {
 			out.ExcludedVIPs = f.inst.Excluded
 		}
-		out.OwnerSince, out.OwnerReason = r.since, r.takeoverReason(f)
+		out.OwnerSince, out.OwnerReason = r.since, r.takeoverReason(f, in.Moves)
 		if !f.inst.IsMaster() {
 			out.OwnerReason = "" // its last report is from before the takeover
 		}
@@ -339,9 +340,30 @@ func (v *view) unfit() string {
 // age returns how long the instance has been in its state on that node.
 func (v *view) age() time.Duration { return v.node.AsOf.Sub(v.inst.Since) }
 
-// takeoverReason says why a holder took over. It names the previous holder and adds, if that
-// node resigned and has not restarted since, the reason that it gives.
-func (r *router) takeoverReason(holder *view) string {
+// takeoverReason says why a holder took over, and why its predecessor gave the address up.
+func (r *router) takeoverReason(holder *view, recent history.Recent) string {
+	s := recent[holder.inst.Name]
+	isRecorded := s != nil && s.Last.To == holder.node.Name && s.Last.At.Sub(r.since).Abs() < time.Second
+	if !isRecorded || !s.Last.IsExplained {
+		reason := r.reasonFromStates(holder)
+		if peer := holder.inst.Cause.Peer; isRecorded && peer.IsValid() && s.Last.From != "" {
+			reason = strings.Replace(reason, peer.String(), s.Last.From, 1) // it may have left the cluster
+		}
+		return reason
+	}
+	reason, cause := plainReason(holder.inst), holder.inst.Cause
+	if cause.Peer.IsValid() {
+		reason = strings.Replace(reason, cause.Peer.String(), s.Last.From, 1)
+	}
+	if cause.Code == reasoncode.MasterResigned {
+		return reason + ": " + s.Last.Cause
+	}
+	return reason + "; " + s.Last.From + " had given it up: " + s.Last.Cause
+}
+
+// reasonFromStates is takeoverReason until the previous holder's record has arrived. It names that
+// node and adds, if it resigned and has not changed its state since, the reason that it gives.
+func (r *router) reasonFromStates(holder *view) string {
 	reason, cause := plainReason(holder.inst), holder.inst.Cause
 	if !cause.Peer.IsValid() {
 		return reason

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/diagnose/history"
 )
 
 // isTrusted reports whether the report's instances are up to date.
@@ -32,6 +33,8 @@ type Input struct {
 	Push           *status.Push // the push in progress, or nil
 	Deaf           []string     // interfaces on which no host replies to the queried node
 	ClosedFor      []string     // nodes that reach the queried node's host but cannot connect to its mesh port
+	// Moves has the latest moves of each instance, from the queried node's copy of the history.
+	Moves history.Recent
 	// LostBind is the queried node's bind address, if no interface has it any more.
 	LostBind netip.Addr
 	// OtherClusters names the nodes that belong to another Raft cluster of the same name.

@@ -104,7 +104,7 @@ func TestTimelineOmitsTheOtherRouterOfItsName(t *testing.T) {
 	for n, holder := range []string{"lb1", "lb3"} {
 		log = append(log, events.Event{At: now.Add(time.Duration(n-10) * time.Minute), Node: holder, Kind: reasoncode.KindState, Instance: "VI_1", From: ipc.Backup, To: ipc.Master})
 	}
-	for n, course := range Courses(&s, now.Add(-time.Hour), log, nil) {
+	for n, course := range Courses(&s, now.Add(-time.Hour), recordOf(log)) {
 		if slices.ContainsFunc(course.Stretches, func(x status.Stretch) bool { return x.Node != s.Instances[n].Owner }) {
 			t.Errorf("the router of %s has the timeline %+v", s.Instances[n].Owner, course.Stretches)
 		}

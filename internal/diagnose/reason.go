@@ -10,14 +10,18 @@ import (
 
 // plainReason says why an instance is in its state, without the IDs of built-in trackers.
 func plainReason(i *ipc.InstanceStatus) string {
-	cause := i.Cause
+	return PlainReason(i.Name, i.Cause, i.Reason)
+}
+
+// PlainReason rewords the reason for which an instance has entered its state.
+func PlainReason(name string, cause ipc.Cause, reason string) string {
 	instance, builtin := phrase.BuiltinTracker(cause.Tracker)
 	switch {
 	case cause.Code == reasoncode.AdvertTimeout && !cause.Peer.IsValid(): // as at startup
 		return "it found no other holder"
 	case cause.Code != reasoncode.TrackerFailed || !builtin || cause.Detail == "":
-		return i.Reason
-	case instance == i.Name:
+		return reason
+	case instance == name:
 		return cause.Detail
 	}
 	return instance + " of its sync group is down: " + cause.Detail

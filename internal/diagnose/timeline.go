@@ -6,65 +6,39 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/diagnose/history"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 const brief = time.Second // a gap without a holder that is part of any failover
 
-// Courses returns the timeline of each instance since from. It uses the nodes' events, in
-// chronological order, and the current status. Periods without evidence are left out. An instance
-// has no timeline if one of its nodes is in incomplete, which lists the reachable nodes that did
-// not deliver all their events: such a node may have held it.
-func Courses(s *status.Status, from time.Time, log []events.Event, incomplete []string) []status.Course {
-	out := []status.Course{}
-	for n := range s.Instances {
-		if slices.ContainsFunc(s.Instances[n].Peers, func(p status.Peer) bool { return slices.Contains(incomplete, p.Node) }) {
-			out = append(out, status.Course{Instance: s.Instances[n].Name, Stretches: []status.Stretch{}})
-			continue
-		}
-		c := timeline{
-			from: from, quorum: s.Instances[n].Fencing.Policy == config.PolicyQuorum, noMesh: len(s.Members) == 0, down: longestDown(&s.Instances[n]),
-			lost: map[string]time.Time{}, last: map[string]time.Time{}, backupSince: map[string]time.Time{},
-			releasedAt:    map[string]time.Time{},
-			lastHeld:      s.Instances[n].LastHeld,
-			hasSilentPeer: slices.ContainsFunc(s.Instances[n].Peers, func(p status.Peer) bool { return !p.Live }),
-		}
-		namesakeNodes := s.NamesakeNodes(&s.Instances[n])
-		for _, e := range log {
-			isOfNamesake := e.Kind == reasoncode.KindState && slices.Contains(namesakeNodes, e.Node)
-			// Each node's events were read at another time, so they are complete only up to the status.
-			if !e.At.After(s.AsOf) && !isOfNamesake {
-				c.add(&e, s.Instances[n].Name)
-			}
-		}
-		c.end(&s.Instances[n], s.AsOf)
-		out = append(out, status.Course{Instance: s.Instances[n].Name, Stretches: c.within(s.AsOf)})
+// Courses returns the timeline of each instance since from. It uses the history of moves and the current
+// status. Periods without evidence are left out.
+func Courses(s *status.Status, from time.Time, record *history.Record) []status.Course {
+	instances := slices.Collect(xslices.Refs(s.Instances))
+	halves, _ := halvesOf(s, record, instances, func(string) bool { return false })
+	ofNodes := record.OfNodes()
+	out := make([]status.Course, len(instances))
+	for n, i := range instances {
+		// Halves that are newer than the status would contradict it.
+		known := slices.DeleteFunc(halves[n], func(h *history.Half) bool { return h.At.After(s.AsOf) })
+		c := timeline{instance: i, reachable: reachableNodes(s, i), from: later(from, record.LostUntil), now: s.AsOf, ofNodes: ofNodes}
+		c.build(history.Join(known, presentHolder(s, i)))
+		out[n] = status.Course{Instance: i.Name, Stretches: c.within()}
 	}
 	return out
 }
 
-// timeline builds a Course from events.
+// timeline builds a Course from the holders of an instance.
 type timeline struct {
-	from time.Time
-	done []status.Stretch
-	open *status.Stretch      // the current holder's stretch
-	lost map[string]time.Time // when each node was first suspected or declared dead
-	last map[string]time.Time // the time of each node's last event
-	// backupSince is when each node became a backup. Under fencing_policy quorum a node may be a
-	// backup although nobody holds.
-	backupSince map[string]time.Time
-	releasedAt  map[string]time.Time // when each node last stopped being MASTER
-	quorum      bool
-	noMesh      bool             // there is no mesh
-	down        time.Duration    // the longest Active_Down_Interval
-	isolated    string           // the node that was holding when it became isolated
-	lastHeld    []status.Stretch // replaces the events of unreachable nodes; see Instance.LastHeld
-
-	fenced        string // the last holder, if it released the address for lack of a lease
-	hasSilentPeer bool   // the events of a node with this instance may be missing
+	instance  *status.Instance
+	reachable []string
+	from, now time.Time
+	ofNodes   []*history.Half
+	done      []status.Stretch
 }
 
 // lastHeld returns a stretch for each unreachable node whose last report says that it holds. The
@@ -96,69 +70,6 @@ func longestDown(i *status.Instance) time.Duration {
 	return time.Duration(down) * time.Millisecond
 }
 
-func (c *timeline) add(e *events.Event, instance string) {
-	defer func() { c.last[e.Node] = e.At }()
-	switch e.Reason {
-	case reasoncode.MemberSuspect, reasoncode.MemberDead:
-		if at := c.lost[e.Member]; at.IsZero() || at.Before(c.last[e.Member]) {
-			c.lost[e.Member] = e.At
-		}
-	case reasoncode.NodeIsolated:
-		if c.open != nil && c.open.Node == e.Node {
-			c.close(e.At.Add(-e.Silence()))
-			c.isolated = e.Node
-		}
-	case reasoncode.NodeReconnected:
-		if c.open == nil && c.isolated == e.Node {
-			c.open = &status.Stretch{Node: e.Node, From: e.At}
-			c.isolated = ""
-		}
-	default:
-		if e.Kind == reasoncode.KindState && e.Instance == instance {
-			c.stateChanged(e)
-		}
-	}
-}
-
-func (c *timeline) stateChanged(e *events.Event) {
-	c.isolated = ""
-	if e.To == ipc.Backup {
-		c.backupSince[e.Node] = e.At
-	}
-	switch {
-	case e.To == ipc.Master:
-		c.takeover(e)
-	case e.From == ipc.Master:
-		c.releasedAt[e.Node] = e.At
-		if c.open == nil && len(c.done) == 0 {
-			c.open = &status.Stretch{Node: e.Node, From: c.from, Why: "held it already"}
-		}
-		if c.open != nil && c.open.Node == e.Node {
-			c.close(e.At)
-		}
-		if e.Reason == reasoncode.LeaseExpired || e.Reason == reasoncode.LeaseLost {
-			c.fenced = e.Node
-		}
-	case c.open != nil && c.open.Node == e.Node:
-		// The node restarted without recording when it stopped.
-		c.close(later(c.last[e.Node], c.lost[e.Node]))
-	}
-}
-
-func (c *timeline) close(at time.Time) {
-	c.open.To = later(at, c.open.From)
-	c.done = append(c.done, *c.open)
-	c.open = nil
-}
-
-// knownUntil returns the end of the last finished stretch.
-func (c *timeline) knownUntil() time.Time {
-	if len(c.done) == 0 {
-		return c.from
-	}
-	return c.done[len(c.done)-1].To
-}
-
 func later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
@@ -169,118 +80,185 @@ func later(a, b time.Time) time.Time {
 // unansweredCodes are the takeovers after a query to the holder. They do not say when it failed.
 var unansweredCodes = []reasoncode.Code{reasoncode.HolderUnreachable, reasoncode.HolderSilentOnLAN, reasoncode.HolderStalled}
 
-func (c *timeline) takeover(e *events.Event) {
-	silent, previous := e.Silence(), e.Predecessor
-	if previous == "" && c.noMesh && e.Peer.IsValid() {
-		previous = e.Peer.String() // without a mesh only the address is known
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
 	}
-	unanswered := silent == 0 && slices.Contains(unansweredCodes, e.Reason)
-	if unanswered {
-		silent = c.down + brief
+	return a
+}
+
+func (c *timeline) build(holders []history.Holding) {
+	for n := range holders {
+		h, next := &holders[n], &history.Holding{}
+		if n+1 < len(holders) {
+			next = &holders[n+1]
+		}
+		x := status.Stretch{Node: h.Node, To: c.end(h, next)}
+		x.From, x.Why = c.start(h, next, x.To)
+		c.addHeld(x)
+		c.addVacancy(h, next, x.To)
 	}
-	until := e.At.Add(-silent)
+	if held := c.instance.Held; held == status.ByNobody || held == status.ByUnknown {
+		// The takeover of an unreachable holder may be missing, so that only its last report names it.
+		for _, x := range c.instance.LastHeld {
+			x.From = later(x.From, c.knownUntil())
+			c.addHeld(x)
+		}
+	}
+	if last := len(c.done) - 1; c.instance.Held == status.ByNobody && last >= 0 && c.now.Sub(c.done[last].To) > brief {
+		c.done = append(c.done, status.Stretch{From: c.done[last].To, To: c.now})
+	}
+}
+
+// knownUntil returns the end of the last stretch.
+func (c *timeline) knownUntil() time.Time {
+	if len(c.done) == 0 {
+		return c.from
+	}
+	return c.done[len(c.done)-1].To
+}
+
+// start returns since when a router is known to have held, and why. until is the end of its holding.
+func (c *timeline) start(h, next *history.Holding, until time.Time) (time.Time, string) {
+	i, known := c.instance, c.knownUntil()
 	switch {
-	case c.open != nil && c.open.Node == e.Node: // a duplicate event
+	case h.Takeover != nil:
+		return later(h.From, known), h.Takeover.Text
+	case h.From.IsZero() && h.End != nil:
+		return known, "held it already"
+	case next.Node == "" && h.Node == i.Owner:
+		if i.OwnerSince.IsZero() {
+			return until, ""
+		}
+		return later(later(h.From, i.OwnerSince), known), i.OwnerReason
+	case next.Node == "" && h.Node == i.Master:
+		return later(later(h.From, i.Since), known), "its adverts are heard"
+	}
+	for _, x := range i.LastHeld {
+		if x.Node == h.Node && x.From.Before(until) {
+			return later(known, x.From), cmp.Or(x.Why, "its last report says so")
+		}
+	}
+	if h.End != nil {
+		return later(h.From, known), "it kept holding"
+	}
+	// A backup would have taken over from nobody, unless it needs a lease.
+	t := next.Takeover
+	if t == nil || i.Fencing.Policy == config.PolicyQuorum || (t.BackupMS == 0 && h.From.IsZero()) {
+		return until, ""
+	}
+	since := h.From
+	if t.BackupMS > 0 {
+		since = t.At.Add(-time.Duration(t.BackupMS) * time.Millisecond)
+	}
+	return later(since, known), "as heard by " + t.Node
+}
+
+// end returns until when a router is known to have held. next is empty for the last one.
+func (c *timeline) end(h, next *history.Holding) time.Time {
+	until := c.now
+	switch t := next.Takeover; {
+	case t != nil && isUnanswered(t):
+		until = t.At.Add(-longestDown(c.instance) - brief)
+	case t != nil:
+		until = t.At.Add(-time.Duration(t.SilenceMS) * time.Millisecond)
+	case next.Node != "":
+		until = next.From
+	case h.End == nil:
+		until = c.lastEvidence(h)
+	}
+	if h.End == nil {
+		return later(until, h.From)
+	}
+	ended, isKnown := h.End.Sign()
+	switch isRestart := h.End.From != ipc.Master; {
+	case isRestart && next.Takeover != nil && (next.Takeover.Peer == h.Node || next.From.Before(h.End.At)):
+		ended = h.End.At // the successor has heard it for longer than its own events show
+	case isRestart && !isKnown:
+		ended = h.From
+	case !isKnown:
+		ended = h.End.At
+	}
+	if h.End.From == ipc.Master && next.Takeover != nil && next.Takeover.Peer != h.Node {
+		until = next.From // that silence says nothing about this holder
+	}
+	return later(earlier(until, ended), h.From)
+}
+
+// isUnanswered reports whether a takeover followed a query to the holder. It does not say when that failed.
+func isUnanswered(takeover *history.Half) bool {
+	return takeover.SilenceMS == 0 && slices.Contains(unansweredCodes, takeover.Reason)
+}
+
+// lastEvidence returns until when the status confirms the last holder, which has recorded no release.
+func (c *timeline) lastEvidence(h *history.Holding) time.Time {
+	i := c.instance
+	if i.Held == status.ByTwo || (i.Held == status.ByOne && i.Doubt == "" && h.Node == cmp.Or(i.Owner, i.Master)) {
+		return c.now
+	}
+	at := h.From
+	for _, p := range i.Peers {
+		if (p.Node == h.Node && !p.Live) || i.Doubt != "" { // a node in doubt held until the last reply of another
+			at = later(at, p.AsOf)
+		}
+	}
+	for _, x := range i.LastHeld {
+		if x.Node == h.Node {
+			at = later(at, x.To)
+		}
+	}
+	if i.Doubt == "" && h.Takeover != nil && slices.Contains(c.reachable, h.Node) {
+		return c.now // its release has not arrived yet
+	}
+	return at
+}
+
+// addVacancy adds the period without a holder after h, which has held until since, if there is evidence of one.
+func (c *timeline) addVacancy(h, next *history.Holding, since time.Time) {
+	if next.Takeover == nil || isUnanswered(next.Takeover) {
 		return
-	case c.open != nil:
-		c.close(until)
-	case previous != "" && previous != e.Node && (len(c.done) == 0 || c.done[len(c.done)-1].Node != previous):
-		// The predecessor's events are missing. Infer its stretch from its successor, which was a
-		// backup in the meantime.
-		since := later(c.knownUntil(), c.backupSince[e.Node])
-		if c.quorum {
-			since = later(since, until.Add(-brief))
-		}
-		reason := "as heard by " + e.Node
-		for _, x := range c.lastHeld {
-			if x.Node == previous && x.From.Before(until) {
-				since, reason = later(c.knownUntil(), x.From), cmp.Or(x.Why, reason)
-			}
-		}
-		if since.Before(until) {
-			c.done = append(c.done, status.Stretch{Node: previous, From: since, To: until, Why: reason})
-		}
 	}
 	// A node that was cut off does not know who held the address in the meantime.
-	isUnwitnessed := c.fenced == e.Node && c.hasSilentPeer
-	if !unanswered && !isUnwitnessed {
-		c.vacant(e.At)
+	wasFenced := h.End != nil && (h.End.Reason == reasoncode.LeaseExpired || h.End.Reason == reasoncode.LeaseLost)
+	hasSilentPeer := slices.ContainsFunc(c.instance.Peers, func(p status.Peer) bool { return !p.Live })
+	isUnwitnessed := wasFenced && next.Node == h.Node && hasSilentPeer
+	// The last event before a restart may be much older than the crash.
+	if h.End != nil && h.End.From != ipc.Master && next.Takeover.Peer != h.Node && h.End.At.Before(next.From) {
+		since = h.End.At
 	}
-	c.fenced = ""
-	c.open = &status.Stretch{Node: e.Node, From: e.At, Why: e.Explanation()}
-}
-
-func (c *timeline) vacant(until time.Time) {
-	if len(c.done) == 0 {
-		return
-	}
-	if last := c.done[len(c.done)-1]; last.Node != "" && until.Sub(last.To) > brief {
-		c.done = append(c.done, status.Stretch{From: last.To, To: until})
+	if !isUnwitnessed && next.From.Sub(since) > brief {
+		c.done = append(c.done, status.Stretch{From: since, To: next.From})
 	}
 }
 
-// end completes the timeline with the current status.
-func (c *timeline) end(i *status.Instance, now time.Time) {
-	holds := i.Held == status.ByOne && i.Owner != "" && i.Doubt == ""
-	if c.open != nil && (!holds || c.open.Node != i.Owner) && i.Held != status.ByTwo {
-		// An unreachable holder is known to have held until its last report.
-		at := now
-		if n := slices.IndexFunc(i.Peers, func(p status.Peer) bool { return p.Node == c.open.Node && !p.Live }); n >= 0 {
-			at = i.Peers[n].AsOf
-		} else if i.Doubt != "" {
-			at = c.open.From // or until the last reply from another node
-			for _, p := range i.Peers {
-				at = later(at, p.AsOf)
-			}
+// addHeld adds a stretch without the periods in which its node was isolated. Another node may have held
+// the address for the clients then.
+func (c *timeline) addHeld(x status.Stretch) {
+	isIsolated := false
+	for _, h := range c.ofNodes {
+		if h.Node != x.Node || h.At.Before(x.From) || h.At.After(x.To) {
+			continue
 		}
-		// An owner that was cut off may have held since before this stretch began.
-		isSuccessor := holds && i.OwnerSince.After(c.open.From)
-		if isSuccessor && i.OwnerSince.Before(at) {
-			at = i.OwnerSince
-		}
-		c.close(at)
-	}
-	if c.open == nil && (i.Held == status.ByNobody || i.Held == status.ByUnknown) {
-		// No successor has recorded the last holder, so only that node's last report names it.
-		for _, x := range c.lastHeld {
-			if x.From = later(x.From, c.knownUntil()); x.From.Before(x.To) {
-				c.done = append(c.done, x)
-			}
+		switch {
+		case h.Reason == reasoncode.NodeIsolated && !isIsolated:
+			before := x
+			before.To = later(h.At.Add(-time.Duration(h.SilenceMS)*time.Millisecond), x.From)
+			c.done = append(c.done, before)
+			isIsolated = true
+		case h.Reason == reasoncode.NodeReconnected && isIsolated:
+			x.From, x.Why = h.At, ""
+			isIsolated = false
 		}
 	}
-	switch {
-	case c.open != nil:
-		c.close(now)
-	case holds:
-		since := i.OwnerSince
-		// The owner's report is from the start of the status's collection, and may be out of date.
-		hasReleased := c.releasedAt[i.Owner].After(since)
-		if since.IsZero() || c.isolated == i.Owner || hasReleased {
-			since = now
-		}
-		// A node that was cut off claims to have held since before its successor did.
-		c.open = &status.Stretch{Node: i.Owner, From: later(since, c.knownUntil()), Why: i.OwnerReason}
-		c.close(now)
-	case i.Held == status.ByOne && i.Master != "":
-		// A foreign router has held since the last member released or became a backup.
-		since := c.knownUntil()
-		for _, at := range c.backupSince {
-			since = later(since, at)
-		}
-		c.open = &status.Stretch{Node: i.Master, From: since, Why: "its adverts are heard"}
-		c.close(now)
-	case i.Held == status.ByNobody:
-		c.vacant(now)
+	if !isIsolated && !x.To.Before(x.From) {
+		c.done = append(c.done, x)
 	}
 }
 
-func (c *timeline) within(now time.Time) []status.Stretch {
+func (c *timeline) within() []status.Stretch {
 	out := []status.Stretch{}
 	for _, x := range c.done {
-		x.From = later(x.From, c.from)
-		if x.To.After(now) {
-			x.To = now
-		}
+		x.From, x.To = later(x.From, c.from), earlier(x.To, c.now)
 		if x.To.After(x.From) {
 			out = append(out, x)
 		}

@@ -93,7 +93,7 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 		}
 	}
 	// Providers can be slow or refuse, so the maintenance and its timer start afterwards.
-	order := resignOrder{Instances: names, Cause: "maintenance"}
+	order := resignOrder{Instances: names, Cause: maintenanceCause(want.By, want.Reason)}
 	over, err := o.moveAtProviders(ctx, &snap, &order)
 	defer over()
 	if err != nil && !want.Force {
@@ -139,7 +139,7 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 	if silent := o.findSilent(ctx, &s, out.Done); silent != nil && !want.Force {
 		return out, o.goBack(ctx, &s, out.Done, want.By, o.undoMaintenance(&previous, drained, silent))
 	}
-	o.host.Event(reasoncode.MaintenanceStarted, "", strings.TrimSuffix(fmt.Sprintf("in maintenance by %s: %s", want.By, want.Reason), ": "))
+	o.host.Event(reasoncode.MaintenanceStarted, "", "in "+order.Cause)
 	out.Maintenance, out.Unsaved = &m.Maintenance, o.Unsaved()
 	if len(names) > 0 {
 		after := o.host.Status(ctx)
@@ -261,4 +261,9 @@ func heldHere(s *status.Status, force bool) ([]string, error) {
 		}
 	}
 	return names, nil
+}
+
+// maintenanceCause is the cause of the moves that a maintenance makes.
+func maintenanceCause(by, reason string) string {
+	return strings.TrimSuffix(fmt.Sprintf("maintenance by %s: %s", by, reason), ": ")
 }

@@ -29,7 +29,7 @@ func TestFlappingAddressRaisesAnAlarm(t *testing.T) {
 		f.track("0", 1)
 	}
 	s := f.cluster(f.node(3), "the alarm", func(s *status.Status) bool { return slices.ContainsFunc(s.Alarms, flaps) })
-	if a := s.Alarms[slices.IndexFunc(s.Alarms, flaps)]; a.Node != "n1" || !strings.Contains(a.Text, "VI_2 is flapping") || !strings.Contains(a.Text, "maker") {
+	if a := s.Alarms[slices.IndexFunc(s.Alarms, flaps)]; !strings.Contains(a.Text, "VI_2 is flapping") || !strings.Contains(a.Text, "maker") {
 		t.Errorf("the alarm is %+v", a)
 	}
 	t.Log(s.Alarms)

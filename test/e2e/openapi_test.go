@@ -104,7 +104,7 @@ func TestRepliesMatchOpenAPI(t *testing.T) {
 	var doc openAPI
 	get("/openapi.json", &doc)
 	validate := func() {
-		for _, name := range []string{"status", "node", "events", "cluster/events", "holders", "vrids", "lvs", "config", "config/differences", "explain?what=" + fleetName} {
+		for _, name := range []string{"status", "node", "events", "cluster/events", "holders", "moves", "vrids", "lvs", "config", "config/differences", "explain?what=" + fleetName} {
 			var value any
 			get("/v1/"+name, &value)
 			route, _, _ := strings.Cut("/v1/"+name, "?")

@@ -15,7 +15,7 @@ import (
 // commandsThatOnlyRead change nothing in a daemon or a cluster.
 var commandsThatOnlyRead = []string{
 	"check", "cluster get", "cluster keys generate", "cluster members", "config diff", "config fmt", "config history", "config keywords",
-	"config pending", "config plan", "config show", "demo", "events", "explain", "genhash", "lvs", "maintenance", "man", "preflight",
+	"config pending", "config plan", "config show", "demo", "events", "explain", "genhash", "lvs", "maintenance", "man", "moves", "preflight",
 	"simulate", "status", "version", "vrids",
 }
 

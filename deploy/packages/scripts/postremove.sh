@@ -6,7 +6,7 @@ wanted=/etc/systemd/system/multi-user.target.wants
 
 # The entries that keepmesh makes in a data_dir.
 data="addresses alarms.json api_tokens boot cluster_name cluster_seen config config_branch.json
-config_branch.json.unused daemon.json drains.json drains.json.new events.jsonl events.1.jsonl .guest last
+config_branch.json.unused daemon.json drains.json drains.json.new events.jsonl events.1.jsonl moves.jsonl moves.1.jsonl .guest last
 lease_voters member_names members node.pem operator.json own_name raft removed .room seat standstills.json voted"
 
 # Deletes entries of a directory, with their temporary files and the versions that were set aside.

@@ -28,6 +28,7 @@ var bodies = map[string]struct{ asks, answers any }{
 	"GET /v1/events":                 {nil, client.EventLine{}},
 	"GET /v1/cluster/events":         {nil, client.EventLine{}},
 	"GET /v1/holders":                {nil, []status.Course{}},
+	"GET /v1/moves":                  {nil, status.Moves{}},
 	"GET /v1/explain":                {nil, client.Explained{}},
 	"GET /v1/vrids":                  {nil, []vrids.Known{}},
 	"GET /v1/lvs":                    {nil, status.LVS{}},

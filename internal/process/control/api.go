@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/api"
+	"github.com/keepmesh/keepmesh/internal/diagnose/history"
 	"github.com/keepmesh/keepmesh/internal/lan/lanmon"
 	"github.com/keepmesh/keepmesh/internal/operator/turn"
 	"github.com/keepmesh/keepmesh/internal/service/host"
@@ -58,6 +59,8 @@ type apiNode struct {
 
 func (h hostAdapter) NodeStatus(ctx context.Context) status.Node { return h.p.nodeStatus(ctx) }
 func (h hostAdapter) WaitForMesh()                               { h.p.cluster.WaitForStart() }
+
+func (h hostAdapter) Moves(ctx context.Context) history.Record { return h.p.moves.Record(ctx) }
 
 func (h hostAdapter) Peers() (mesh.View, *http.Transport) {
 	if m := h.p.cluster.Member(); m != nil {

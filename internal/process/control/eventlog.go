@@ -22,6 +22,8 @@ func localStateDir(cfg *settings.Control) string {
 	return cfg.RunDir
 }
 
+const eventLogServiceName = "event log"
+
 // eventLogService stores the event log, and adds the transitions to it.
 type eventLogService struct {
 	p   *process
@@ -29,7 +31,7 @@ type eventLogService struct {
 }
 
 func (l *eventLogService) service() host.Service {
-	return host.Service{Name: "event log", HandOver: host.Rebuilt, Apply: l.apply, StateChanged: host.OnTransition(l.recordState)}
+	return host.Service{Name: eventLogServiceName, HandOver: host.Rebuilt, Apply: l.apply, StateChanged: host.OnTransition(l.recordState)}
 }
 
 func (l *eventLogService) apply(o *host.Offer) {
@@ -62,13 +64,16 @@ func (l *eventLogService) recordState(s *ipc.State) {
 		predecessor, vacant = l.previousHolder(s)
 	}
 	e := events.StateChange(s, predecessor, vacant)
-	e.PeerName = l.memberAt(e.Peer)
+	e.Node, e.PeerName = l.p.node(), l.p.memberAt(e.Peer)
+	if s.Kind == ipc.Instance {
+		l.p.moves.StateChanged(s, &e)
+	}
 	l.p.recordEvent(e)
 }
 
 // memberAt returns the name of the member that sends its adverts from source, or "".
-func (l *eventLogService) memberAt(source netip.Addr) string {
-	m := l.p.mesh()
+func (p *process) memberAt(source netip.Addr) string {
+	m := p.mesh()
 	if m == nil || !source.IsValid() {
 		return ""
 	}
@@ -111,5 +116,5 @@ func (l *eventLogService) previousHolder(s *ipc.State) (previous string, silent 
 		return "", 0
 	}
 	address, _ := netip.ParseAddr(source) // an invalid address matches no member
-	return cmp.Or(l.memberAt(address), source), 0
+	return cmp.Or(l.p.memberAt(address), source), 0
 }

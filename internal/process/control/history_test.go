@@ -33,8 +33,8 @@ const (
 	unknownOutcome = math.MaxInt64
 )
 
-// history records the reads and writes of one key.
-type history struct {
+// keyHistory records the reads and writes of one key.
+type keyHistory struct {
 	began  time.Time
 	writes atomic.Int64 // makes each value unique
 
@@ -42,16 +42,16 @@ type history struct {
 	ops []porcupine.Operation
 }
 
-func (h *history) now() int64 { return int64(time.Since(h.began)) }
+func (h *keyHistory) now() int64 { return int64(time.Since(h.began)) }
 
-func (h *history) add(op porcupine.Operation) {
+func (h *keyHistory) add(op porcupine.Operation) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops = append(h.ops, op)
 }
 
 // write writes a new value, and reports whether the write was acknowledged.
-func (h *history) write(ctx context.Context, c *client.Client) bool {
+func (h *keyHistory) write(ctx context.Context, c *client.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
 	value := fmt.Sprint(h.writes.Add(1))
@@ -65,7 +65,7 @@ func (h *history) write(ctx context.Context, c *client.Client) bool {
 }
 
 // read makes a linearizable read, and reports whether it returned a value.
-func (h *history) read(ctx context.Context, c *client.Client) bool {
+func (h *keyHistory) read(ctx context.Context, c *client.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
 	call := h.now()
@@ -77,7 +77,7 @@ func (h *history) read(ctx context.Context, c *client.Client) bool {
 }
 
 // check fails the test unless the history is linearizable. The clients must have stopped.
-func (h *history) check(t *testing.T) {
+func (h *keyHistory) check(t *testing.T) {
 	t.Helper()
 	wasRead := map[any]bool{}
 	for _, op := range h.ops {

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/api"
 	"github.com/keepmesh/keepmesh/internal/cluster"
+	"github.com/keepmesh/keepmesh/internal/moves"
 	"github.com/keepmesh/keepmesh/internal/script"
 	"github.com/keepmesh/keepmesh/internal/service/alarms"
 	"github.com/keepmesh/keepmesh/internal/service/host"
@@ -40,6 +41,7 @@ type process struct {
 	// The following may be used from any goroutine.
 	services    []host.Service // see wire
 	eventLog    *events.Log
+	moves       *moves.Service // nil until the services are wired
 	alarms      *alarms.Set
 	snapshots   *snapshot.Cache
 	overrides   *overrides
@@ -151,5 +153,8 @@ func (p *process) recordEvent(e events.Event) {
 		e.At = time.Now()
 	}
 	e.Node = p.node()
+	if p.moves != nil {
+		p.moves.Event(&e)
+	}
 	p.eventLog.Add(e)
 }

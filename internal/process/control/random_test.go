@@ -35,7 +35,7 @@ var faults = []fault{
 // faultyCluster is a cluster of whole control processes whose clients use one key.
 type faultyCluster struct {
 	t       *testing.T
-	history history
+	history keyHistory
 
 	mu    sync.Mutex
 	nodes []testNode // only the test's goroutine writes them
@@ -177,7 +177,7 @@ func TestRandomFaults(t *testing.T) {
 		randomRounds = 12
 	}
 	virtual.TestProcesses(t, func(t *testing.T) {
-		c := &faultyCluster{t: t, history: history{began: time.Now()}, nodes: startCluster(t, 3)}
+		c := &faultyCluster{t: t, history: keyHistory{began: time.Now()}, nodes: startCluster(t, 3)}
 		c.awaitHealth()
 		ctx, stop := context.WithCancel(t.Context())
 		var clients sync.WaitGroup

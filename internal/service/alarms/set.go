@@ -16,13 +16,12 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// Set holds conditions, which last until they are cleared, and logged errors and flapping instances,
-// which expire. It is safe for concurrent use.
+// Set holds conditions, which last until they are cleared, and logged errors, which expire.
+// It is safe for concurrent use.
 type Set struct {
 	mu           sync.Mutex
-	conditions   map[string]status.Alarm // by name
-	logged       map[string]loggedAlarm  // by text, since errors with one subject can concern different scripts or files
-	flaps        flaps
+	conditions   map[string]status.Alarm   // by name
+	logged       map[string]loggedAlarm    // by text, since errors with one subject can concern different scripts or files
 	certificates map[string][]expiry.Watch // by owner
 }
 
@@ -38,7 +37,6 @@ func NewSet() *Set {
 		conditions:   map[string]status.Alarm{},
 		logged:       map[string]loggedAlarm{},
 		certificates: map[string][]expiry.Watch{},
-		flaps:        flaps{moves: map[string][]move{}, lowered: map[string]move{}},
 	}
 }
 
@@ -150,7 +148,7 @@ func isResolved(r *logalarm.Rejection, view mesh.View) bool {
 	})
 }
 
-// List returns the conditions, the expiring certificates, the flapping instances and then the logged errors, each sorted.
+// List returns the conditions, the expiring certificates and then the logged errors, each sorted.
 func (s *Set) List(now time.Time) (out []status.Alarm) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -163,7 +161,6 @@ func (s *Set) List(now time.Time) (out []status.Alarm) {
 			out = append(out, withSubject(OfExpiry(w, "Renew it and reload"), owner))
 		}
 	}
-	out = append(out, s.flaps.alarms(now)...)
 	for _, k := range slices.Sorted(maps.Keys(s.logged)) {
 		out = append(out, s.logged[k].Alarm)
 	}
