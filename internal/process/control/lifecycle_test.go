@@ -100,7 +100,7 @@ func TestTheOrderOfSubscribers(t *testing.T) {
 	}
 	calls = nil
 	p.handleNotice(&ipc.Notice{Code: reasoncode.ProcessExited, Released: true})
-	if want := []string{"notify scripts", "resignation after a crash"}; !slices.Equal(calls, want) {
+	if want := []string{"notify scripts", "resignation after a crash", "history of moves"}; !slices.Equal(calls, want) {
 		t.Errorf("a crash goes to %q, want %q", calls, want)
 	}
 }
