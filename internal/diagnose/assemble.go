@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/fencing/veto"
 	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/internal/util/xslices"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -126,7 +127,8 @@ type router struct {
 	finding     finding
 	verdictText string
 
-	isPushing bool // a push is in progress
+	isPushing       bool // a push is in progress
+	electsByAddress bool // see needsAddressOrder
 
 	trackerIDs []string // see trackers
 }
@@ -136,6 +138,7 @@ func matchRouters(in *Input) []*router {
 	type number struct{ family, vrid int }
 	all := make([]*router, 0, len(in.Self.Instances))
 	by, floating := make(map[number][]*router, len(in.Self.Instances)), floatingAddresses{}
+	electsByAddress := slices.ContainsFunc(in.Members, needsAddressOrder)
 	add := func(n *status.Node) {
 		unmatched := make([]*view, len(n.Instances))
 		for i := range n.Instances {
@@ -149,7 +152,7 @@ func matchRouters(in *Input) []*router {
 				case at >= 0:
 					by[k][at].views = append(by[k][at].views, v)
 				case how == byName:
-					r := &router{views: []*view{v}, floating: floating}
+					r := &router{views: []*view{v}, floating: floating, electsByAddress: electsByAddress}
 					all = append(all, r)
 					by[k] = append(by[k], r)
 				default:
@@ -289,6 +292,7 @@ func (r *router) assemble(in *Input) status.Instance {
 	}
 	for n, v := range r.succession() {
 		if v.node == &in.Self {
+			out.Source = v.inst.Source
 			out.Place, out.NoLease, out.Unfit = n+1, in.withoutLease(v), v.unfit()
 			out.Lacks, out.CannotBalance = r.lackedBy(v), r.cannotBalance(v)
 			out.NoSpare, out.AwaitsChecks = r.moveObstacle(v), r.balanceObstacle(v).IsPending
@@ -393,16 +397,20 @@ func (r *router) addresses(own *ipc.InstanceStatus) []string {
 	return nil
 }
 
-// succession sorts the views in the order in which they would hold: holders, backups, unfit nodes,
-// unreachable nodes.
-func (r *router) succession() []*view {
+// succession sorts the views in the order in which they would hold after a resignation: holders, backups,
+// unfit nodes, unreachable nodes.
+func (r *router) succession() []*view { return r.sortedViews(!r.electsByAddress) }
+
+// sortedViews is succession. With byID, the node ID breaks a tie between leased backups, and not the address.
+func (r *router) sortedViews(byID bool) []*view {
 	place := func(v *view) int {
 		state, _ := r.state(v)
 		return status.SuccessionRank(state)
 	}
+	precedes := phrase.Either(byID && r.needsLease(), precedesByID, precedesByAddress)
 	out := slices.Clone(r.views)
 	slices.SortStableFunc(out, func(a, b *view) int {
-		return cmp.Or(place(a)-place(b), r.compareBackups(a, b))
+		return cmp.Or(place(a)-place(b), phrase.Bit(precedes(b, a))-phrase.Bit(precedes(a, b)))
 	})
 	return out
 }
@@ -412,25 +420,23 @@ func (r *router) hasShortLease() bool {
 	return r.first != nil && r.first.inst.TermMS > 0 && !r.first.inst.ByTimer
 }
 
-// compareBackups orders two backups, the successor first.
-func (r *router) compareBackups(a, b *view) int {
-	switch {
-	case r.precedes(a, b):
-		return -1
-	case r.precedes(b, a):
-		return 1
-	}
-	return 0
+func (r *router) needsLease() bool {
+	return r.hasShortLease() || slices.ContainsFunc(r.views, (*view).isLeased)
 }
 
-// precedes applies the order of the voters, who replace the holder of a short lease, or else that of
-// VRRP. They differ for equal priorities.
-func (r *router) precedes(a, b *view) bool {
-	priority, other := uint8(a.inst.Effective), uint8(b.inst.Effective)
-	if r.hasShortLease() {
-		return lease.Precedes(priority, leaseID(a.node), other, leaseID(b.node))
-	}
-	return veto.Outranks(priority, a.inst.SourceAddr(), other, b.inst.SourceAddr())
+func precedesByID(a, b *view) bool {
+	return lease.Precedes(uint8(a.inst.Effective), leaseID(a.node), uint8(b.inst.Effective), leaseID(b.node))
+}
+
+func precedesByAddress(a, b *view) bool {
+	return veto.Outranks(uint8(a.inst.Effective), a.inst.SourceAddr(), uint8(b.inst.Effective), b.inst.SourceAddr())
+}
+
+// needsAddressOrder reports whether a member is a running router from before capability 16. The elections of
+// all nodes then break ties by address.
+func needsAddressOrder(m status.Member) bool {
+	isRunning := m.Status != status.MemberDead && m.Status != status.MemberLeft
+	return isRunning && m.Role != status.RoleWitness && m.Capability < int(capability.SafeDefaults)
 }
 
 func leaseID(n *status.Node) (id lease.NodeID) {
@@ -443,6 +449,7 @@ func (r *router) peer(own *ipc.InstanceStatus, v *view, now time.Time) status.Pe
 	p := status.Peer{
 		Node: v.node.Name, Priority: v.inst.Priority, EffectivePriority: v.inst.Effective, Verdict: v.inst.Verdict, VerdictText: r.verdict(v.inst),
 		Terms: v.inst.Terms, DownMS: v.inst.DownMS, Patience: v.inst.Patience, AsOf: v.node.AsOf, Live: v.node.Live && v.node.Via == "", Late: v.node.Late,
+		Source: v.inst.Source,
 	}
 	if v.inst.Name != own.Name {
 		p.LocalName = v.inst.Name

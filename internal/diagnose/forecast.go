@@ -84,10 +84,10 @@ func (r *router) forecast(in *Input) *prediction {
 // waitsForTimer reports whether a backup would miss the end of the holder's short lease.
 func (r *router) waitsForTimer(v *view) bool { return r.hasShortLease() && v.inst.NoHeir }
 
-// heirsFirst returns the succession. The backups that would wait for their timers follow the others, and
+// heirsFirst returns the succession after a death. The backups that would wait for their timers follow the others, and
 // those in their startup delay come last, in the order in which it ends.
 func (r *router) heirsFirst() []*view {
-	out := r.succession()
+	out := r.sortedViews(true)
 	slices.SortStableFunc(out, func(a, b *view) int {
 		return cmp.Or(cmp.Compare(startupDelay(a.node), startupDelay(b.node)), phrase.Bit(r.waitsForTimer(a))-phrase.Bit(r.waitsForTimer(b)))
 	})

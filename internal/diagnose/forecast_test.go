@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
 // leasedCluster has three voters under quorum. lb1 holds with the shortest lease, and lb2 is asked.
@@ -168,15 +169,37 @@ func TestRemovalCountsOnlyReachableVoters(t *testing.T) {
 	}
 }
 
-func TestForecastBreaksATieAsTheFailoverWould(t *testing.T) {
-	for byTimer, want := range map[bool]string{false: "lb2", true: "lb3"} {
+func TestTiesAreBrokenAsTheFailoverWould(t *testing.T) {
+	for name, c := range map[string]struct {
+		change                  func(in *Input, lb1, lb2, lb3 *status.Node)
+		afterResign, afterDeath string
+	}{
+		"a short lease": {func(*Input, *status.Node, *status.Node, *status.Node) {}, "lb2", "lb2"},
+		"a long lease":  {func(_ *Input, lb1, _, _ *status.Node) { lb1.Instances[0].ByTimer = true }, "lb2", "lb2"},
+		"no lease": {func(_ *Input, lb1, lb2, lb3 *status.Node) {
+			for _, n := range []*status.Node{lb1, lb2, lb3} {
+				n.Instances[0].Policy, n.Instances[0].TermMS = "availability", 0
+			}
+		}, "lb3", "lb3"},
+		"an old router": {func(in *Input, _, _, _ *status.Node) {
+			in.Members = append(in.Members, status.Member{Name: "old", Status: status.MemberAlive})
+		}, "lb3", "lb2"},
+		"an old witness and an old dead router": {func(in *Input, _, _, _ *status.Node) {
+			in.Members = append(in.Members, status.Member{Name: "w", Role: status.RoleWitness}, status.Member{Name: "old", Status: status.MemberDead})
+		}, "lb2", "lb2"},
+	} {
 		in, lb1, lb2, lb3 := leasedCluster()
-		lb1.Instances[0].ByTimer = byTimer
+		for n := range in.Members {
+			in.Members[n].Capability = int(capability.SafeDefaults)
+		}
 		lb2.UUID, lb2.Instances[0].Source = "ffffffff", "10.0.0.2"
 		lb3.UUID, lb3.Instances[0].Source = "00000001", "10.0.0.3"
 		lb3.Instances[0].Effective = lb2.Instances[0].Effective
-		if got := Assemble(*in).Instances[0].Failover.Successor; got != want {
-			t.Errorf("with a long lease: %t; the successor is %s, want %s", byTimer, got, want)
+		c.change(in, lb1, lb2, lb3)
+		s := Assemble(*in)
+		listed, forecast := s.Instances[0].Places(&s)[1].Node, s.Instances[0].Failover.Successor
+		if listed != c.afterResign || forecast != c.afterDeath {
+			t.Errorf("%s: %s is listed first and %s is forecast, want %s and %s", name, listed, forecast, c.afterResign, c.afterDeath)
 		}
 	}
 }

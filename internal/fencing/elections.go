@@ -104,6 +104,11 @@ func (el *Elections) proceed(now vrrp.Instant, in *instance, query *veto.Ask, wo
 func (el *Elections) candidate(in *instance) election.Self {
 	self := in.self()
 	self.Chance = el.chance(in)
+	// Two backups with different orders could each defer to the other.
+	needsAddressOrder := func(p *peer) bool { return !p.AllowsIDOrder }
+	if self.Leased && !slices.ContainsFunc(el.link.Routers(), needsAddressOrder) {
+		self.ID = el.link.Self
+	}
 	if in.Config.NoPreempt {
 		self.LastHolder = el.lastHolder(in)
 	}
@@ -143,6 +148,9 @@ func (el *Elections) chance(in *instance) election.Chance {
 // handleReply takes a member's reply to the election's query.
 func (el *Elections) handleReply(now vrrp.Instant, in *instance, a *veto.Answer) {
 	self := el.candidate(in)
+	if in.veto != nil && !self.Leased {
+		in.veto.NoteCandidate(now, a) // one silent member leaves this election to the timers
+	}
 	won := in.election.Reply(now, self, a)
 	query := in.election.Next(now, self)
 	el.proceed(now, in, &query, won)

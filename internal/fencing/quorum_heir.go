@@ -155,9 +155,9 @@ func (q *Quorum) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 	return action != silentholder.GiveUp
 }
 
-// contest joins the voters' queue if a lower priority waits there for a holder that this node no
+// contest joins the voters' queue if a worse candidate waits there for a holder that this node no
 // longer hears either. That backup's VRRP timer has expired first because it lost the holder first.
-func (q *Quorum) contest(now vrrp.Instant, claims []lease.Claim, refused []lease.Refusal) {
+func (q *Quorum) contest(now vrrp.Instant, from lease.NodeID, claims []lease.Claim, refused []lease.Refusal) {
 	for _, r := range refused {
 		owner, _ := q.voter.Last(r.Address) // r.Owner is this node while it has a head start
 		holder := q.link.Peer(owner)
@@ -172,7 +172,8 @@ func (q *Quorum) contest(now vrrp.Instant, claims []lease.Claim, refused []lease
 		g := q.groups[at]
 		in := g.instances[0]
 		idle := g.isPlainBackup() && !q.holder.Has(g.id) && !slices.Contains(q.heirs.waiting, g)
-		if idle && in.Priority > rival.Rank && in.probes.AdvertsArrivedUntil(holder.State.holder.LastRequest) {
+		goesFirst := lease.Precedes(in.Priority, q.self, rival.Rank, from)
+		if idle && goesFirst && in.probes.AdvertsArrivedUntil(holder.State.holder.LastRequest) {
 			q.claimFrom(now, g, holder)
 		}
 	}

@@ -61,7 +61,7 @@ func (q *Quorum) handleRequest(now vrrp.Instant, p *peer, r *lease.Request) {
 			q.renewedBy(now, p, r)
 		}
 		q.noteReleases(now, p, r.Releases)
-		q.contest(now, r.Claims, answer.Refused)
+		q.contest(now, p.Node, r.Claims, answer.Refused)
 		_ = q.link.SendPromise(p, &answer)
 		if r.Shortest() < q.long {
 			q.link.RepeatOnLAN(p)

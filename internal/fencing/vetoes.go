@@ -56,7 +56,7 @@ func (vs *Vetoes) configure(now vrrp.Instant) {
 		cfg := veto.Config{
 			Self: self, Members: peers, Interval: in.Config.AdvertInterval, DownAdverts: in.Config.DownTimerAdverts,
 			Probe: in.settings.LANProbe, FirstNonce: uint64(now),
-			NoPreempt: in.Config.NoPreempt, SlowPreempt: vs.delaysPreemption(in),
+			NoPreempt: in.Config.NoPreempt, SlowPreempt: vs.delaysPreemption(in), Leased: in.policy.usesLeases(),
 		}
 		if in.veto == nil {
 			in.veto = veto.New(cfg)

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/fencing/lease"
 	"github.com/keepmesh/keepmesh/internal/override"
 	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -18,6 +19,11 @@ type Node struct {
 	VRRP          settings.VRRP
 	Mesh, Witness bool // a member of the mesh; a member that votes but holds nothing
 	Observer      bool // a member without a vote
+	// UUID breaks ties under fencing_policy quorum. If it is zero, the IDs rise in the order of the nodes.
+	UUID lease.NodeID
+	// IPv4Host and IPv6Host number the node's own addresses from 1, and so break the other ties. If they are
+	// 0, the addresses rise in the order of the nodes.
+	IPv4Host, IPv6Host int
 	// Refuses reports whether the node rejects an advert. If nil, it accepts all.
 	Refuses func(v *settings.VRRP, six bool, advert []byte) bool
 	Away    time.Duration // the round-trip time of mesh datagrams to the node

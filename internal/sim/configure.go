@@ -123,6 +123,8 @@ func meshAddress(id int) netip.Addr { return netip.AddrFrom4([4]byte{100, 64, 0,
 
 func nodeID(id int) lease.NodeID { return lease.NodeID{byte(id + 1)} }
 
+func (n *node) uuid() lease.NodeID { return cmp.Or(n.UUID, nodeID(n.id)) }
+
 // join tells the process the members and voters of the mesh.
 func (p *process) join() {
 	if !p.Mesh {
@@ -130,15 +132,15 @@ func (p *process) join() {
 		return
 	}
 	cfg := fencing.PeerLinkConfig{
-		MAC: &checksum{}, Self: nodeID(p.id), SelfName: p.Name, Boot: uint64(p.cluster.now) + p.starts, Binds: []netip.AddrPort{netip.AddrPortFrom(meshAddress(p.id), meshPort)},
+		MAC: &checksum{}, Self: p.uuid(), SelfName: p.Name, Boot: uint64(p.cluster.now) + p.starts, Binds: []netip.AddrPort{netip.AddrPortFrom(meshAddress(p.id), meshPort)},
 	}
 	for _, n := range p.cluster.nodes {
 		if !n.Mesh || n == p.node {
 			continue
 		}
 		peer := fencing.Member{
-			Node: nodeID(n.id), Name: n.Name, Addrs: []netip.AddrPort{netip.AddrPortFrom(meshAddress(n.id), meshPort)}, Key: make([]byte, wire.KeySize), Witness: n.Witness,
-			Follows: n.Observer,
+			Node: n.uuid(), Name: n.Name, Addrs: []netip.AddrPort{netip.AddrPortFrom(meshAddress(n.id), meshPort)}, Key: make([]byte, wire.KeySize), Witness: n.Witness,
+			Follows: n.Observer, AllowsIDOrder: true,
 		}
 		peer.Sources = slices.Clone(n.local)
 		cfg.Peers = append(cfg.Peers, peer)
@@ -158,7 +160,7 @@ func (c *Cluster) voters() lease.Set {
 	set := lease.Set{Version: 1}
 	for _, n := range c.nodes {
 		if n.Mesh && !n.Observer {
-			set.Voters = append(set.Voters, nodeID(n.id))
+			set.Voters = append(set.Voters, n.uuid())
 		}
 	}
 	return set

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"net/netip"
@@ -111,6 +112,7 @@ func newNode(c *Cluster, id int, of *Node) *node {
 // createInterfaces creates the interfaces that the configuration names, each with an address in the
 // networks of its virtual addresses.
 func (n *node) createInterfaces() {
+	host4, host6 := cmp.Or(n.IPv4Host, n.id+1), cmp.Or(n.IPv6Host, n.id+1)
 	taken := map[netip.Addr]bool{}
 	for _, s := range n.VRRP.Instances {
 		for _, a := range s.Addresses() {
@@ -119,7 +121,7 @@ func (n *node) createInterfaces() {
 	}
 	link := func(name string) *network {
 		if n.links[name] == nil {
-			linkLocal := netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 15: byte(n.id + 1)})
+			linkLocal := netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 15: byte(host6)})
 			n.links[name] = &network{index: len(n.links) + 2, name: name, own: []netip.Prefix{netip.PrefixFrom(linkLocal, 64)}}
 		}
 		return n.links[name]
@@ -131,15 +133,18 @@ func (n *node) createInterfaces() {
 			l.own = append(l.own, netip.PrefixFrom(cfg.Source, cfg.Source.BitLen()*3/4))
 		}
 		for _, a := range s.Addresses() {
-			l := link(n.lanOf(a.Dev))
+			l, host := link(n.lanOf(a.Dev)), host4
+			if a.Prefix.Addr().Is6() {
+				host = host6
+			}
 			if !slices.ContainsFunc(l.own, func(p netip.Prefix) bool { return p.Masked() == a.Prefix.Masked() }) {
-				if own := hostIn(a.Prefix, n.id, taken); own.IsValid() {
+				if own := hostIn(a.Prefix, host-1, taken); own.IsValid() {
 					l.own = append(l.own, own)
 				}
 			}
 		}
 		if !slices.ContainsFunc(l.own, func(p netip.Prefix) bool { return p.Addr().Is4() }) {
-			l.own = append(l.own, netip.PrefixFrom(netip.AddrFrom4([4]byte{169, 254, byte(l.index), byte(n.id + 1)}), 24))
+			l.own = append(l.own, netip.PrefixFrom(netip.AddrFrom4([4]byte{169, 254, byte(l.index), byte(host4)}), 24))
 		}
 	}
 	n.local = nil

@@ -51,6 +51,8 @@ type Self struct {
 	Senders  senders.Table
 	Chance   Chance
 	Leased   bool // the instance needs a lease
+	// ID breaks a tie of priorities, as the voters do after a holder's death. If it is zero, Source does.
+	ID veto.NodeID
 	// LastHolder goes first after FAULT, whatever the priorities are. It is set with nopreempt only.
 	LastHolder LastHolder
 	// ReplyTimeout is how long to wait for a member that does not reply; 0: the election then fails.
@@ -138,6 +140,8 @@ func (e *Election) goesFirst(self Self, a *veto.Answer) bool {
 		return false
 	case e.AfterFault() && self.LastHolder.Member == a.From:
 		return true
+	case self.ID != veto.NodeID{}:
+		return lease.Precedes(a.Priority, a.From, self.Priority, self.ID)
 	}
 	return veto.Outranks(a.Priority, a.Source, self.Priority, self.Source)
 }

@@ -58,6 +58,8 @@ type backupState struct {
 	// othersUntil is until when other backups go first, because this node's LAN does not reply. It is
 	// set once per silence; 0: not yet.
 	othersUntil vrrp.Instant
+	// tieUntil is until when backups with the same priority go first; 0: not yet. An advert resets it.
+	tieUntil vrrp.Instant
 
 	// The current silence. endSilence resets these.
 	phase    phase
@@ -167,6 +169,7 @@ func (m *Machine) lanResumed(at vrrp.Instant, source netip.Addr) {
 // endSilence forgets the current silence, because adverts are back or the state has changed.
 func (m *Machine) endSilence(now vrrp.Instant) {
 	b := &m.backup
+	b.tieUntil = 0
 	if b.phase == listening && b.notice.to == nil {
 		return
 	}
@@ -290,6 +293,9 @@ func (m *Machine) onWantHold(now vrrp.Instant, want *WantHold) {
 	case m.waitsForOthers(now):
 		m.emit(&Refuse{Verdict: Isolated, Retry: b.othersUntil.Sub(now)})
 		return
+	case b.resigned && m.tieWait(now) > 0:
+		m.emit(&Refuse{Verdict: Waiting, Retry: m.tieWait(now)})
+		return
 	case b.resigned:
 		m.emit(&Permit{Reason: "the holder resigned"})
 		return
@@ -319,6 +325,10 @@ func (m *Machine) onWantHold(now vrrp.Instant, want *WantHold) {
 		return
 	}
 	v := m.evaluate(now)
+	if v.TakesOver() && m.tieWait(now) > 0 {
+		m.emit(&Refuse{Verdict: Waiting, Retry: m.tieWait(now)})
+		return
+	}
 	if v.TakesOver() {
 		m.permit(now, v)
 		return
@@ -395,6 +405,9 @@ func (m *Machine) decide(now vrrp.Instant) bool {
 	case v == NoAnswer && (!first || m.lesserServes()):
 		// The holder was heard on the peer link after the LAN fell silent, so the Router's timer is
 		// still running.
+	case m.tieWait(now) > 0:
+		b.round.end = b.tieUntil
+		return false
 	default:
 		m.takeover(now, v)
 		return true

@@ -39,6 +39,8 @@ type Config struct {
 	// NoPreempt is nopreempt, and SlowPreempt leaves the time of a preemption to the Router, as
 	// a preempt_delay needs.
 	NoPreempt, SlowPreempt bool
+	// Leased is set if the instance needs a lease. The node ID then breaks a tie of backups, and not the address.
+	Leased bool
 }
 
 // member is what a Machine knows about the same instance on another node.
@@ -62,6 +64,8 @@ type member struct {
 	asked      vrrp.Instant
 	// heardHolderAt is when it last heard the holder on the LAN, by that answer; 0: never.
 	heardHolderAt vrrp.Instant
+	// winsTieAt is when it last answered as a candidate with this node's priority that goes first; 0: it did not.
+	winsTieAt vrrp.Instant
 
 	// ignored is set while its adverts on the peer link do not count, so that both nodes may be master.
 	// Either its address was silent and it did not reply to a complaint, or it is on another part of a

@@ -159,6 +159,7 @@ func (m *Machine) onAnswer(now vrrp.Instant, e *Answer) {
 		p.source = e.Source
 	}
 	p.answeredAt = now
+	m.NoteCandidate(now, e)
 	p.heardHolderAt = 0
 	if e.LANHeard >= 0 {
 		p.heardHolderAt = now.Add(-e.LANHeard)

@@ -124,6 +124,7 @@ func Ask(q *Question) ([]Step, error) {
 	if interval == 0 {
 		return nil, errNoInstance
 	}
+	presentTies(nodes, q.Status)
 	c, err := sim.New(nodes, sim.Options{Seed: 1, InOrder: true, HoldPools: q.Status != nil, Gateways: slices.ContainsFunc(nodes, needsGateway)})
 	if err != nil {
 		return nil, err
