@@ -43,6 +43,9 @@ func (m *Machine) losesTieTo(a *Answer) bool {
 // tieWait returns what is left of the head start of other backups. The first call in a silence starts it.
 func (m *Machine) tieWait(now vrrp.Instant) time.Duration {
 	b := &m.backup
+	if b.waited {
+		return 0 // a better candidate has had a whole interval
+	}
 	if b.tieUntil == 0 {
 		var steps time.Duration
 		for _, p := range m.members {
