@@ -84,7 +84,7 @@ func TestRightsOfEveryRoute(t *testing.T) {
 		"GET /v1/explain", "GET /v1/holders", "GET /v1/lvs", "GET /v1/moves", "GET /v1/node", "GET /v1/status", "GET /v1/vrids",
 	}
 	operate := slices.Concat(read, []string{
-		"POST /v1/failover", "POST /v1/maintenance", "POST /v1/rebalance", "POST /v1/lvs/drain", "POST /v1/lvs/undrain", "GET /v1/kv", "PUT /v1/kv", "DELETE /v1/kv",
+		"POST /v1/failover", "POST /v1/maintenance", "POST /v1/turn", "POST /v1/rebalance", "POST /v1/lvs/drain", "POST /v1/lvs/undrain", "GET /v1/kv", "PUT /v1/kv", "DELETE /v1/kv",
 	})
 	var all []string
 	routes, secrets := http.NewServeMux(), false

@@ -107,7 +107,7 @@ func (s *Server) PeerHandler() http.Handler {
 }
 
 // withMiddleware makes requests wait for a starting mesh and for their turn, checks their
-// preconditions, and audits writes.
+// preconditions, and audits writes. A write also drops the cached status.
 func (s *Server) withMiddleware(mux *http.ServeMux) http.Handler {
 	next := s.checkPreconditions(s.audit(mux))
 	if s.inTurn != nil {
@@ -115,6 +115,9 @@ func (s *Server) withMiddleware(mux *http.ServeMux) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.node.WaitForMesh()
+		if !isRead(r) {
+			defer s.cache.drop() // a write that has failed may have had an effect too
+		}
 		next.ServeHTTP(w, r)
 	})
 }

@@ -38,6 +38,7 @@ var lesserRights = map[string]right{
 
 	"POST /v1/failover":    mayOperate,
 	"POST /v1/maintenance": mayOperate,
+	"POST /v1/turn":        mayOperate,
 	"POST /v1/rebalance":   mayOperate,
 	"POST /v1/lvs/drain":   mayOperate,
 	"POST /v1/lvs/undrain": mayOperate,

@@ -17,7 +17,7 @@ import (
 // prefers to wait; see client.Client.StatusForDecision.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	var now status.Status
-	if strings.HasPrefix(r.Header.Get("Prefer"), "wait=") {
+	if prefersToWait(r) {
 		now = host.StatusForDecision(statusContext(r), s.node)
 	} else {
 		now = s.node.Status(statusContext(r))
@@ -27,8 +27,17 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serveCachedStatus is serveStatus for network clients.
+func prefersToWait(r *http.Request) bool { return strings.HasPrefix(r.Header.Get("Prefer"), "wait=") }
+
+// serveCachedStatus is serveStatus for network clients. Only one that has authenticated can bypass the cache
+// for a decision, because each collection queries every member.
 func (s *Server) serveCachedStatus(w http.ResponseWriter, r *http.Request) {
+	if prefersToWait(r) && r.Context().Value(principalKey{}) != nil {
+		s.node.WaitForMesh()
+		w.Header().Set("Cache-Control", "no-store")
+		s.serveStatus(w, r)
+		return
+	}
 	x := s.cache.get(pageMaxAge, 1)
 	encode := x.json
 	if host.MaySeeSecrets(r.Context()) {

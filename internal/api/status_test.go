@@ -7,9 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/diagnose"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 )
 
@@ -76,5 +78,48 @@ func TestOnlyADecisionWaitsForABusyNode(t *testing.T) {
 	}
 	if decided, err := c.StatusForDecision(t.Context()); err != nil || !decided.Answers("n2") {
 		t.Errorf("StatusForDecision lacks the report of n2, or failed: %v", err)
+	}
+}
+
+// countingListener returns the handler of http_listen, and the number of collections for its cache.
+func countingListener(t *testing.T, tokens string) (http.Handler, *int) {
+	s, dir, collections := newServer(new(fakeNode)), t.TempDir(), 0
+	s.addRoutes = func(mux *http.ServeMux) {
+		mux.HandleFunc("POST /v1/failover", func(http.ResponseWriter, *http.Request) {})
+	}
+	s.cache = NewStatusCache(func(context.Context) diagnose.Input {
+		collections++
+		return diagnose.Input{}
+	})
+	if tokens != "" {
+		writeTokens(t, dir, tokens)
+	}
+	return listening(s, config.Mesh{DataDir: dir}), &collections
+}
+
+func TestOnlyAnAuthenticatedDecisionBypassesTheCache(t *testing.T) {
+	for tokens, wantsCache := range map[string]bool{"": true, threeTokens: false} {
+		h, _ := countingListener(t, tokens)
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://localhost/v1/status", nil)
+		r.Header.Set("Authorization", "Bearer "+tokenOf(mayRead))
+		r.Header.Set("Prefer", "wait=15")
+		h.ServeHTTP(w, r)
+		if isCached := w.Body.String() == "{}"; w.Code != http.StatusOK || isCached != wantsCache {
+			t.Errorf("with the tokens %q: %d %s", tokens, w.Code, w.Body)
+		}
+	}
+}
+
+func TestWriteDropsTheCachedStatus(t *testing.T) {
+	h, collections := countingListener(t, threeTokens)
+	for _, step := range []struct {
+		granted right
+		want    int
+	}{{mayRead, 0}, {mayOperate, 1}} { // the first write is refused
+		codeOf(h, "POST /v1/failover", tokenOf(step.granted))
+		codeOf(h, "GET /v1/status", tokenOf(mayRead))
+		if *collections != step.want {
+			t.Errorf("%d collections after a write with the right %s, want %d", *collections, step.granted, step.want)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -15,6 +16,7 @@ import (
 type cachedStatus struct {
 	at     time.Time      // when the collection ended
 	took   time.Duration  // how long it took
+	writes uint64         // StatusCache.writes when it began
 	input  diagnose.Input // without the output of tracked scripts, like status and json
 	status status.Status
 	etag   string
@@ -27,6 +29,7 @@ type cachedStatus struct {
 // collection queries every member. It is safe for concurrent use.
 type StatusCache struct {
 	collect func(context.Context) diagnose.Input
+	writes  atomic.Uint64 // counts the calls of drop
 
 	mu   sync.Mutex
 	last *cachedStatus
@@ -45,18 +48,22 @@ const (
 	collectTimeout = 2 * time.Second
 )
 
+// drop outdates the cached status, and one that is being collected. It does not wait for that collection.
+func (c *StatusCache) drop() { c.writes.Add(1) }
+
 // get returns the cached status. It collects a new one if that is older than both maxAge and
 // costFactor times its collection time, so that busy machines collect less often.
 func (c *StatusCache) get(maxAge, costFactor time.Duration) *cachedStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x := c.last; x == nil || time.Since(x.at) > max(maxAge, costFactor*x.took) {
+	writes := c.writes.Load()
+	if x := c.last; x == nil || x.writes != writes || time.Since(x.at) > max(maxAge, costFactor*x.took) {
 		began := time.Now()
 		// Not the request's context: other requests wait for the same result.
 		ctx, cancel := context.WithTimeout(context.Background(), collectTimeout)
 		defer cancel()
 		whole := c.collect(ctx)
-		x := &cachedStatus{input: whole.WithoutCheckOutput()}
+		x := &cachedStatus{writes: writes, input: whole.WithoutCheckOutput()}
 		x.status = diagnose.Assemble(x.input)
 		x.at, x.took = time.Now(), time.Since(began)
 		x.etag = stateTag(&x.status)

@@ -283,6 +283,9 @@ func (o *Operator) Routes(mux *http.ServeMux) {
 	})
 }
 
+// replyTime is how long a client may take to read a reply.
+const replyTime = time.Minute
+
 // serve registers a POST route whose body is decoded by read.
 func serve[Q any](o *Operator, mux *http.ServeMux, path string, read func(http.ResponseWriter, *http.Request, any) bool, do func(*http.Request, *Q) (any, error)) {
 	mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
@@ -298,7 +301,11 @@ func serve[Q any](o *Operator, mux *http.ServeMux, path string, read func(http.R
 		}
 		o.requests.Add(1)
 		defer o.requests.Add(-1)
+		// A cloud provider can outlast the write timeout of a TCP listener. Not every writer has a deadline.
+		controller := http.NewResponseController(w)
+		_ = controller.SetWriteDeadline(time.Time{})
 		out, err := do(r, q)
+		_ = controller.SetWriteDeadline(time.Now().Add(replyTime))
 		if no, ok := errors.AsType[*failover.Refusal](err); ok {
 			host.Refuse(w, no.Status(), err)
 		} else if err != nil {
