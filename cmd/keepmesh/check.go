@@ -52,8 +52,7 @@ func checkCommand() *cobra.Command {
 				problems = append(problems, translate.LeaseAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.PoolAdvice(model, meshOfThisHost())...)
 			}
-			// keepalived does not read the files of a cluster.
-			if mayBeShared := opt.Keepalived != (config.Release{}) && meshOfThisHost() == nil; !mayBeShared {
+			if !isForKeepalived(args[0], &opt) {
 				problems = slices.DeleteFunc(problems, func(p config.Problem) bool { return p.Kind == config.KindExtension })
 			}
 			if mesh != nil {
@@ -85,6 +84,14 @@ func checkCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&allowWarnings, "allow-warnings", false, "exit with 0 if there are only warnings, as for Ansible's validate")
 	cmd.Flags().Bool("json", false, "print the problems as JSON")
 	return cmd
+}
+
+// isForKeepalived reports whether this host's keepalived may read a file. It does not read a copy elsewhere, as
+// on a CI runner, or the files of a cluster.
+func isForKeepalived(file string, opt *config.Options) bool {
+	abs, err := filepath.Abs(file)
+	isInItsDirectory := err == nil && strings.HasPrefix(abs, filepath.Dir(config.DefaultFile)+"/")
+	return isInItsDirectory && opt.Keepalived != (config.Release{}) && opt.Mesh == nil
 }
 
 // floatingAddresses returns the virtual addresses of the node that a mesh.conf describes. Without a pushed

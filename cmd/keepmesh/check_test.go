@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/config"
 )
 
 func TestCheckKnowsTheEngineAndTheMachine(t *testing.T) {
@@ -102,6 +104,44 @@ func TestCheckReadsStandardInput(t *testing.T) {
 		cmd.SetArgs([]string{"-"})
 		if err := cmd.Execute(); !strings.Contains(out.String(), want) {
 			t.Errorf("%q: got %v and %s", text, err, &out)
+		}
+	}
+}
+
+func TestCheckIsQuietOnARunnerThatHasKeepalived(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	file := filepath.Join(dir, "keepalived.conf")
+	text := "vrrp_instance VI {\ninterface lo\nvirtual_router_id 1\nfencing_policy quorum\nvirtual_ipaddress {\n10.0.0.100\n}\n}\n"
+	program := "#!/bin/sh\necho 'Keepalived v2.2.7 (01/16,2022)'\n"
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "keepalived"), []byte(program), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	cmd := checkCommand()
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SetOut(&out)
+	cmd.SetArgs([]string{file})
+	if err := cmd.Execute(); strings.Contains(out.String(), "extension") || out.Len() == 0 {
+		t.Errorf("%v\n%s", err, &out)
+	}
+}
+
+func TestExtensionsAreNotedInTheFilesOfKeepalived(t *testing.T) {
+	installed := config.Release{2, 2, 7}
+	for _, c := range []struct {
+		file string
+		opt  config.Options
+		want bool
+	}{
+		{config.DefaultFile, config.Options{Keepalived: installed}, true},
+		{"/etc/keepalived/conf.d/web.conf", config.Options{Keepalived: installed}, true},
+		{config.DefaultFile, config.Options{}, false},
+		{config.DefaultFile, config.Options{Keepalived: installed, Mesh: &config.Mesh{}}, false},
+		{"/builds/etc/keepalived/keepalived.conf", config.Options{Keepalived: installed}, false},
+	} {
+		if got := isForKeepalived(c.file, &c.opt); got != c.want {
+			t.Errorf("%s with keepalived %v and the mesh %v: got %t", c.file, c.opt.Keepalived, c.opt.Mesh, got)
 		}
 	}
 }
