@@ -222,16 +222,29 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 }
 
 func (i *Instance) row(s *Status, reasons *reasonFilter) []string {
-	vip := "-"
-	addresses := i.Addresses()
-	if len(addresses) > 0 {
-		vip = addresses[0]
-	}
-	if len(addresses) > 1 {
-		vip += fmt.Sprintf(" +%d", len(addresses)-1)
-	}
 	since := phrase.Either(i.OwnerSince.IsZero(), "-", phrase.Age(s.AsOf.Sub(i.OwnerSince)))
-	return []string{vip, i.Name, i.holderCell(), i.Verified.cell(), since, i.backupsCell(s, reasons)}
+	return []string{i.addressCell(), i.Name, i.holderCell(), i.Verified.cell(), since, i.backupsCell(s, reasons)}
+}
+
+// addressCell has a line for each family, with its first address and the number of the others.
+func (i *Instance) addressCell() string {
+	addresses := i.Addresses()
+	if len(addresses) == 0 {
+		return "-"
+	}
+	isOfOtherFamily := func(a string) bool { return strings.Contains(a, ":") != strings.Contains(addresses[0], ":") }
+	line := func(first string, count int) string {
+		return first + phrase.Either(count > 1, fmt.Sprintf(" +%d", count-1), "")
+	}
+	others := 0
+	for _, a := range addresses {
+		others += phrase.Bit(isOfOtherFamily(a))
+	}
+	cell := line(addresses[0], len(addresses)-others)
+	if others > 0 {
+		cell += "\n" + line(addresses[slices.IndexFunc(addresses, isOfOtherFamily)], others)
+	}
+	return cell
 }
 
 func (i *Instance) holderCell() string {

@@ -17,7 +17,7 @@ const (
 )
 
 // table has a last column of prose, which gets the remaining width or, if that is too narrow, lines
-// of its own.
+// of its own. A second line in a first cell goes below its row, and does not widen the column.
 type table struct {
 	head []string
 	rows [][]string
@@ -28,7 +28,8 @@ func (t *table) write(w io.Writer) {
 	widths := make([]int, last)
 	for _, row := range append([][]string{t.head}, t.rows...) {
 		for n := range widths {
-			widths[n] = max(widths[n], utf8.RuneCountInString(row[n]))
+			cell, _, _ := strings.Cut(row[n], "\n")
+			widths[n] = max(widths[n], utf8.RuneCountInString(cell))
 		}
 	}
 	taken := 0
@@ -47,11 +48,15 @@ func (t *table) write(w io.Writer) {
 	}
 	for _, row := range append([][]string{t.head}, t.rows...) {
 		var line strings.Builder
+		var secondLine string
 		for n, cell := range row[:last] {
 			if below && n == 0 && taken > width {
 				// A long address has a line of its own.
 				line.WriteString(cell + "\n" + gap)
 				continue
+			}
+			if n == 0 {
+				cell, secondLine, _ = strings.Cut(cell, "\n")
 			}
 			line.WriteString(cell + strings.Repeat(" ", widths[n]-utf8.RuneCountInString(cell)) + gap)
 		}
@@ -63,6 +68,9 @@ func (t *table) write(w io.Writer) {
 		for part := range strings.SplitSeq(row[last], "\n") {
 			fmt.Fprintln(w, strings.TrimRight(wrapped(part, lead, indent), " "))
 			lead = indent
+		}
+		if secondLine != "" {
+			fmt.Fprintln(w, secondLine)
 		}
 	}
 }

@@ -82,3 +82,21 @@ func TestTheLastAdvertDatesTheDeathOfAHolder(t *testing.T) {
 		}
 	}
 }
+
+func TestTableShowsAnAddressOfEachFamily(t *testing.T) {
+	for _, c := range []struct {
+		vips, excluded []string
+		first, second  string // the beginnings of two lines
+	}{
+		{[]string{"10.0.0.100/24"}, []string{"2001:db8::100/64"}, "10.0.0.100/24  VI_web", "2001:db8::100/64\n"},
+		{[]string{"10.0.0.1/24", "10.0.0.2/24"}, []string{"fd00::1/64", "10.0.0.3/24", "fd00::2/64"}, "10.0.0.1/24 +2  VI_web", "fd00::1/64 +1\n"},
+		{[]string{"2001:db8:1111:2222:3333:4444:5555:6666/64"}, []string{"10.0.0.1/24"}, "2001:db8:1111:2222:3333:4444:5555:6666/64", "10.0.0.1/24\n"},
+	} {
+		s := Status{AsOf: now, Instances: []Instance{{Name: "VI_web", Owner: "lb1", VIPs: c.vips, ExcludedVIPs: c.excluded}}}
+		var text strings.Builder
+		s.Write(&text)
+		if got := text.String(); !strings.Contains(got, "\n"+c.first) || !strings.Contains(got, "\n"+c.second) {
+			t.Errorf("want lines with %q and %q in\n%s", c.first, c.second, got)
+		}
+	}
+}
