@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -230,13 +231,14 @@ func awaitStatus(ctx context.Context, c *client.Client, limit time.Duration, hop
 	defer cancel()
 	for {
 		// Errors are expected while the mesh or the daemon is starting.
-		if now, err := c.Status(ctx); err == nil {
+		now, err := c.Status(ctx)
+		if err == nil {
 			s = now
 			if hoped(&s) {
 				return s, true
 			}
 		}
-		if !clock.Wait(ctx, 200*time.Millisecond) {
+		if errors.Is(err, client.ErrRejected) || !clock.Wait(ctx, 200*time.Millisecond) {
 			return s, false
 		}
 	}

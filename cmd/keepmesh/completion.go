@@ -13,6 +13,13 @@ import (
 // complete returns a shell completion that offers names from the daemon's status.
 func complete(names func(s *status.Status, args []string) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		url, origin, err := urlOf(cmd, args)
+		if err == nil && url != "" {
+			err = connect(cmd, url, origin)
+		}
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
 		defer cancel()
 		s, _ := daemon(cmd).Status(ctx) // without a daemon there is nothing to offer

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,7 +69,7 @@ func keywordsCommand() *cobra.Command {
 // loadAlone reads a configuration without checking it against this machine. It fails only if
 // nothing can be read, and prints the number of errors on standard error.
 func loadAlone(cmd *cobra.Command, file, nodeID string) (*config.Config, error) {
-	cfg, problems := config.Load(config.File(file), config.Options{NodeID: fileReadAs(file, usualMesh(), nodeID)})
+	cfg, problems := config.Load(config.File(file), config.Options{NodeID: fileReadAsFor(cmd, file, nodeID)})
 	if cfg == nil {
 		return nil, exitError{code: 2, text: problems[0].Message}
 	}
@@ -89,6 +88,7 @@ func showCommand() *cobra.Command {
 		Long: "Each included file is printed after the file that includes it. A plain number selects a pushed\n" +
 			"version (write ./12 for a file); its passwords and keys are hidden unless --secrets is given.\n" +
 			"Without an argument, the active version is printed, or keepalived.conf if nothing was pushed.\n" +
+			"With --url, that needs a pushed version.\n" +
 			"\n" +
 			"--effective prints a single file with includes, conditions and definitions resolved and with\n" +
 			"the defaults filled in. Both daemons can run it: a url check gets a script for keepalived, and\n" +
@@ -97,21 +97,11 @@ func showCommand() *cobra.Command {
 		Example: "  keepmesh config show --effective\n  keepmesh config show --effective --node lb2 keepalived.conf > lb2.conf\n  keepmesh config show 12",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			what := config.DefaultFile
-			if len(args) > 0 {
-				what = args[0]
-			} else if n := activeVersionNumber(cmd); n > 0 {
-				what = strconv.FormatUint(n, 10)
-			} else if s, err := daemon(cmd).Status(cmd.Context()); err == nil {
-				files, _ := newClient(cmd).Files(cmd.Context()) // the files are optional here
-				now, _ := daemon(cmd).Configs(cmd.Context())    // a daemon without a cluster has none
-				what, nodeID = cmp.Or(s.Config.File, files.OwnFile, what), cmp.Or(nodeID, now.IDs[now.Node])
-				if s.Config.Version > 0 { // clustering is off
-					what = strconv.FormatUint(s.Config.Version, 10)
-				}
-			} else if _, missing := os.Stat(what); missing != nil {
+			what, ownID, err := whatToShow(cmd, args)
+			if err != nil {
 				return err
 			}
+			nodeID = cmp.Or(nodeID, ownID)
 			cfg, version, err := loadOne(cmd, what, nodeID)
 			if err != nil {
 				return err
@@ -148,6 +138,31 @@ func showCommand() *cobra.Command {
 	return cmd
 }
 
+// whatToShow returns the file or version that config show prints. nodeID is set for a daemon's own file.
+func whatToShow(cmd *cobra.Command, args []string) (what, nodeID string, err error) {
+	if len(args) > 0 {
+		return args[0], "", nil
+	}
+	if isRemote(cmd) {
+		what, err = remoteVersion(cmd)
+		return what, "", err
+	}
+	if n := activeVersionNumber(cmd); n > 0 {
+		return strconv.FormatUint(n, 10), "", nil
+	}
+	s, err := daemon(cmd).Status(cmd.Context())
+	if err != nil {
+		return config.DefaultFile, "", phrase.Either(isConfigured(config.DefaultFile), nil, err)
+	}
+	files, _ := newClient(cmd).Files(cmd.Context()) // the files are optional here
+	now, _ := daemon(cmd).Configs(cmd.Context())    // a daemon without a cluster has none
+	what = cmp.Or(s.Config.File, files.OwnFile, config.DefaultFile)
+	if s.Config.Version > 0 { // clustering is off
+		what = strconv.FormatUint(s.Config.Version, 10)
+	}
+	return what, now.IDs[now.Node], nil
+}
+
 // refuseCRLineEnds fails for a file whose lines end with a carriage return alone. Both daemons read it as one line.
 func refuseCRLineEnds(b config.Bundle) error {
 	for _, f := range b.Files {
@@ -170,9 +185,14 @@ func nameInterfaces(cmd *cobra.Command, cfg *config.Config, nodeID string) {
 	isOtherMember := slices.ContainsFunc(s.Members, func(m status.Member) bool {
 		return m.Name != s.Node && (m.Name == nodeID || config.IsShort(nodeID, m.Name))
 	})
-	if !isOtherMember {
-		cfg.ResolveSubnets(s.Config.Interfaces, config.Machine().Addresses)
+	if isOtherMember {
+		return
 	}
+	var host config.Options // the interfaces of this host mean nothing for the node at a URL
+	if !isRemote(cmd) {
+		host = config.Machine()
+	}
+	cfg.ResolveSubnets(s.Config.Interfaces, host.Addresses)
 }
 
 func writeBundle(w io.Writer, b config.Bundle) error {

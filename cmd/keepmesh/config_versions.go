@@ -181,6 +181,9 @@ func versionText(cmd *cobra.Command, n uint64) (text *config.Bundle, nodeID stri
 			return nil, "", err
 		}
 	}
+	if isRemote(cmd) { // the node's data_dir is not this host's
+		return nil, "", err
+	}
 	files, _ := newClient(cmd).Files(cmd.Context()) // the first error says more
 	if files.DataDir == "" {
 		return nil, "", err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -26,6 +27,7 @@ func demoCommand() *cobra.Command {
 			"\nExit codes: 0 every result was as expected, 1 one was not, 130 interrupted.",
 		Example: "  sudo keepmesh demo\n  sudo keepmesh demo --stay\n  keepmesh demo --compare=false --plain",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			_ = os.Unsetenv(urlVariable) // the demo's commands must reach its own nodes
 			code, err := demo.Run(cmd.Context(), unguarded(cmd.OutOrStdout()), opt)
 			if code != 0 {
 				return exitError{code: code}

@@ -73,8 +73,9 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 		"`keepmesh run` is the daemon. The other commands talk to it or work on files. When it is " +
 		"called as `keepalived` or `genhash`, the program accepts their flags.\n\n# COMMANDS\n\n" +
 		"Each command that talks to the daemon also accepts `--run-dir DIR`, the " + runDirUsage + " (default /run/keepmesh).\n")
+	writeRemoteFlags(&b, root)
 	writeOwnFlag := func(f *pflag.Flag) {
-		if f.Usage != runDirUsage {
+		if f.Usage != runDirUsage && !isRemoteFlag(f) {
 			writeFlag(&b, f)
 		}
 	}
@@ -109,6 +110,23 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 	// In a network namespace the default run directory contains that namespace's number.
 	_, err := io.WriteString(w, strings.ReplaceAll(b.String(), launch.DefaultRunDir(), "/run/keepmesh"))
 	return err
+}
+
+// writeRemoteFlags describes --url and its companions once, with the commands that accept them.
+func writeRemoteFlags(w io.Writer, root *cobra.Command) {
+	paths := slices.Concat(urlUses[takesURL], urlUses[takesURLWithNode], urlUses[takesURLWithFile])
+	fmt.Fprintf(w, "\nThese commands also work from another host: `%s`. The other commands that need a daemon refuse a URL. "+
+		"An explicit `--run-dir` overrides the variables.\n\n", strings.Join(paths, "`, `"))
+	example, _, _ := root.Find(paths[:1]) // a test finds every path
+	example.Flags().VisitAll(func(f *pflag.Flag) {
+		if isRemoteFlag(f) {
+			writeFlag(w, f)
+		}
+	})
+}
+
+func isRemoteFlag(f *pflag.Flag) bool {
+	return slices.ContainsFunc(remoteFlags, func(r remoteFlag) bool { return r.usage == f.Usage })
 }
 
 // columns matches the gap between a term and its description in a help text.

@@ -126,10 +126,15 @@ func readAs(src config.Source, meshFile, nodeID string) string {
 // fileReadAs is readAs for a file named by the user, which may be a pipe that can be read only
 // once.
 func fileReadAs(file, meshFile, nodeID string) string {
-	if st, err := os.Stat(file); err != nil || !st.Mode().IsRegular() {
+	if !isRegularFile(file) {
 		return nodeID
 	}
 	return readAs(config.File(file), meshFile, nodeID)
+}
+
+func isRegularFile(file string) bool {
+	st, err := os.Stat(file)
+	return err == nil && st.Mode().IsRegular()
 }
 
 // usualMesh returns the mesh.conf that a daemon uses by default.

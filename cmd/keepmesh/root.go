@@ -58,7 +58,12 @@ func rootWith(parts ...func() *cobra.Command) *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 
-		PersistentPreRunE: protectSecrets,
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
+			if err := selectRemote(cmd, args); err != nil {
+				return err
+			}
+			return protectSecrets(cmd, args)
+		},
 	}
 	for _, part := range parts {
 		root.AddCommand(part())
@@ -71,6 +76,7 @@ func rootWith(parts ...func() *cobra.Command) *cobra.Command {
 			}
 		}
 	}
+	addRemoteFlags(root)
 	answerMisuse(root)
 	root.SetHelpFunc(printHelp)
 	usePlainSwitches(root)

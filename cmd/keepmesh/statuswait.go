@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
 )
 
@@ -29,7 +30,7 @@ func awaitHealthy(cmd *cobra.Command, limit time.Duration, isCheck bool) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), pollTimeout(isFirst))
 		s, err := daemon(cmd).Status(ctx)
 		cancel()
-		isHung := isFirst && errors.Is(err, context.DeadlineExceeded)
+		isHopeless := (isFirst && errors.Is(err, context.DeadlineExceeded)) || errors.Is(err, client.ErrRejected)
 		pending, code := s.Pending(), max(s.Code(), 1)
 		if err != nil {
 			pending, code = []string{withRemedy(err).Error()}, 3
@@ -37,11 +38,11 @@ func awaitHealthy(cmd *cobra.Command, limit time.Duration, isCheck bool) error {
 		if len(pending) == 0 {
 			return answer(cmd, s, nil, statusText(cmd, &s))
 		}
-		if isHung || time.Now().After(deadline) || !clock.Wait(cmd.Context(), healthPollInterval) {
+		if isHopeless || time.Now().After(deadline) || !clock.Wait(cmd.Context(), healthPollInterval) {
 			if err != nil && isCheck && !inJSON(cmd) {
 				return checkFailed(cmd, err)
 			}
-			if isHung {
+			if isHopeless {
 				return exitError{code: code, text: pending[0]}
 			}
 			if err == nil && inJSON(cmd) {

@@ -48,7 +48,7 @@ func watchStatus(cmd *cobra.Command) error {
 			return nil
 		}
 		isHung := isFirst && errors.Is(seen.err, context.DeadlineExceeded)
-		if isHung || errors.Is(seen.err, client.ErrPermission) {
+		if isHung || errors.Is(seen.err, client.ErrPermission) || errors.Is(seen.err, client.ErrRejected) {
 			return seen.err // waiting does not help
 		}
 		if errors.Is(seen.err, client.ErrNoDaemon) {

@@ -130,6 +130,9 @@ func elsewhere(name string) (out []string) {
 
 // withRemedy adds to a "no daemon" error how to start one on this host, and to a timeout what it means.
 func withRemedy(err error) error {
+	if _, ok := errors.AsType[*client.RemoteError](err); ok {
+		return withRemoteRemedy(err)
+	}
 	if errors.Is(err, client.ErrNoReply) && errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%w; the daemon is running but did not reply in time", err)
 	}

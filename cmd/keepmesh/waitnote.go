@@ -28,7 +28,7 @@ var waitNoted sync.Map
 // newClient returns a client that says on standard error if a command waits for a hung daemon or peer, and
 // gives up in the end.
 func newClient(cmd *cobra.Command) *client.Client {
-	plain := client.New(runDir(cmd))
+	plain := plainClient(cmd)
 	return plain.WithTimeouts(timeoutsOf(cmd)).OnSlowReply(slowReply, func(waiting context.Context) {
 		ctx, cancel := context.WithTimeout(waiting, waitProbe)
 		defer cancel()
@@ -47,6 +47,9 @@ func newClient(cmd *cobra.Command) *client.Client {
 // waitNote explains a wait by the result of a status query. It is empty if every process responds,
 // because some operations simply take long.
 func waitNote(s *status.Status, err error) string {
+	if remote, ok := errors.AsType[*client.RemoteError](err); ok && errors.Is(err, context.DeadlineExceeded) {
+		return "still waiting for the daemon at " + remote.URL + ", which does not respond. Check its log, or use the URL of another node"
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "still waiting for the daemon on this node, which does not respond. Check its log, or run the command on another node"
 	}

@@ -73,6 +73,8 @@ func (e refusedError) Is(target error) bool {
 		return target == ErrConflict
 	case http.StatusRequestTimeout, http.StatusGatewayTimeout:
 		return target == ErrTimeout
+	case http.StatusForbidden, http.StatusMisdirectedRequest:
+		return target == ErrRejected
 	}
 	return false
 }
@@ -88,7 +90,7 @@ func (c *Client) ReserveTurn(ctx context.Context, want TurnRequest, notify func(
 	stream, token, err := c.awaitTurn(streaming, want, notify)
 	if err != nil {
 		disconnect()
-		if ctx.Err() != nil {
+		if ctx.Err() != nil && !errors.Is(err, ErrNoDaemon) {
 			err = noReplyError{fmt.Errorf("the daemon at %s has not granted the turn: %w", c.socket, ctx.Err())}
 		}
 		return nil, nil, err

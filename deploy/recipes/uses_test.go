@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -149,11 +150,32 @@ func TestPush(t *testing.T) {
 		p.failsNext = "keepmesh config push typo.conf"
 		p.follow("Undo a change")
 		s.run("lb1", "! ip -o address | grep 10.0.0.101")
-		findsNoDrift := p.steps[len(p.steps)-1].Command
-		s.run("lb1", "! ("+findsNoDrift+")")
-		p.follow("Push from CI")
+		p.pushFromCI()
 		s.holds("10.0.0.101", "lb1")
 	})
+}
+
+// pushFromCI prepares lb1 as the section says, and runs its job as an ordinary user on another host.
+func (p *page) pushFromCI() {
+	const token = "0123456789abcdef0123"
+	p.run("lb1", "cd /etc/keepmesh && openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=lb1 -addext subjectAltName=IP:10.0.0.11 -keyout page.key -out page.pem")
+	p.run("lb1", "umask 077 && echo write "+token+" pipeline > /var/lib/keepmesh/api_tokens")
+	p.run("lb1", `sed -i 's|^mesh {|&\nhttp_listen 10.0.0.11:7980\nhttp_tls {\ncert /etc/keepmesh/page.pem\nkey /etc/keepmesh/page.key\n}|' `+meshConf)
+	p.run("lb1", "keepmesh reload")
+	p.add("ci", onLAN("10.0.0.19/24"))
+	p.run("ci", "mkdir -m 755 /srv/job && dpkg -x keepmesh_*.deb /srv/job")
+	p.write("ci", "/srv/job/keepalived.conf", p.run("lb1", "cat keepalived.conf")+"\n")
+	p.write("ci", "/srv/job/ca.pem", p.run("lb1", "cat /etc/keepmesh/page.pem")+"\n")
+	job := p.block("sh")
+	variables, _, _ := strings.Cut(job, "\n")
+	findsNoDrift := regexp.MustCompile("schedule `(.*)`").FindStringSubmatch(p.text)[1]
+	p.write("ci", "/srv/job/push", job)
+	p.write("ci", "/srv/job/drift", variables+"\n"+findsNoDrift+"\n")
+	const shell = "cd /srv/job && chmod -R a+rX . && setpriv --reuid 65534 env PATH=/srv/job/usr/bin:/usr/bin CI_COMMIT_SHA=1a2b3c KEEPMESH_TOKEN=" + token + " sh -e "
+	p.run("ci", "! ("+shell+"drift)")
+	p.run("ci", shell+"push")
+	p.run("ci", shell+"drift")
+	p.run("lb2", "keepmesh config history | grep 'pipeline.*commit 1a2b3c'")
 }
 
 func TestOneFileForEveryNode(t *testing.T) {
