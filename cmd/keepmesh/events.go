@@ -65,7 +65,15 @@ func eventsCommand() *cobra.Command {
 			from = time.Unix(0, 0) // without a time, the daemon leaves out the events on its disk
 		}
 		var sorter events.Sorter
+		var missing []string
+		removed := removedNodes{notes: io.Discard}
+		if !local {
+			now := statusFor(ctx, cmd, about)
+			missing = noteMissingLogs(cmd, &now)
+			removed = removedNodes{notes: cmd.ErrOrStderr(), members: memberNames(now.AllMembers())}
+		}
 		each := func(e events.Event) error {
+			removed.add(&e)
 			if !about.has(&e) {
 				return nil
 			}
@@ -73,10 +81,6 @@ func eventsCommand() *cobra.Command {
 				return printEvents(cmd, e)
 			}
 			return printEvents(cmd, sorter.Add(e)...)
-		}
-		var missing []string
-		if !local {
-			missing = noteMissingLogs(ctx, cmd, about)
 		}
 		err = daemon(cmd).ReadEvents(ctx, client.EventQuery{From: from, Follow: follow, IsLocal: local}, each, func(gap client.EventGap) {
 			switch {
@@ -86,6 +90,7 @@ func eventsCommand() *cobra.Command {
 				noteIncompleteLog(cmd, gap.Node)
 			}
 		})
+		removed.noteOthers()
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			err = errors.New("the daemon has stopped or restarted; run the command again to continue")
 		}
@@ -119,17 +124,20 @@ func printEvents(cmd *cobra.Command, list ...events.Event) (err error) {
 	return nil
 }
 
-// noteMissingLogs names the nodes whose events the list lacks, because each node keeps its own. It
-// returns their names.
-func noteMissingLogs(ctx context.Context, cmd *cobra.Command, about *subject) (nodes []string) {
-	var now status.Status
+// statusFor returns the status that the subject has, or else a new one.
+func statusFor(ctx context.Context, cmd *cobra.Command, about *subject) status.Status {
 	if about != nil {
-		now = about.now
-	} else {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		now, _ = daemon(cmd).Status(ctx) // reading the events reports a daemon that does not respond
+		return about.now
 	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	now, _ := daemon(cmd).Status(ctx) // reading the events reports a daemon that does not respond
+	return now
+}
+
+// noteMissingLogs names the members whose events the list lacks, because each node keeps its own. It
+// returns their names.
+func noteMissingLogs(cmd *cobra.Command, now *status.Status) (nodes []string) {
 	for _, m := range now.AllMembers() {
 		if m.Status != status.MemberAlive {
 			fmt.Fprintf(cmd.ErrOrStderr(), "note: the log of %s is missing, because that node is down or unreachable\n", termtext.Line(m.Name))

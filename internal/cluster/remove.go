@@ -12,7 +12,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
-	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // failureTolerance returns how many voters the cluster can lose with and without the given one.
@@ -108,7 +107,7 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 		return out, m.ExplainError(err, n.Name+" cannot be removed", "")
 	}
 	m.keys.noteRemoved(n.Name)
-	m.proc.Event(reasoncode.MemberRemoved, "", n.Name+" was removed from the cluster")
+	m.reportRemoval(n.Name, " was removed from the cluster")
 	isSelf := n.UUID == m.id.UUID()
 	ctx = context.WithoutCancel(ctx) // each wait has its own limit
 	switch {

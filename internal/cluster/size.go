@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -47,8 +48,14 @@ func (m *Member) statedSize() int {
 }
 
 func (m *Member) reportExpiry(name string) {
-	m.proc.Event(reasoncode.MemberRemoved, "",
-		name+" has expired and was removed from the cluster, because it is gone and the other nodes are enough for bootstrap_expect")
+	m.reportRemoval(name, " has expired and was removed from the cluster, because it is gone and the other nodes are enough for bootstrap_expect")
+}
+
+// reportRemoval records the event of a removed member. how continues the sentence after its name.
+func (m *Member) reportRemoval(name, how string) {
+	e := events.New(reasoncode.MemberRemoved, "", name+how)
+	e.Member = name
+	m.proc.RecordEvent(e)
 }
 
 // maintenanceEnd returns consensus.Peer.MaintenanceEnd. m may be nil.
