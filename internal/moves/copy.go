@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -263,6 +264,9 @@ func (s *Service) fetch(uuid string, m *member) error {
 	nodes := reachable(&view)
 	at := slices.IndexFunc(nodes, func(n *mesh.Node) bool { return n.UUID == uuid })
 	if at < 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		m.announced = math.MaxUint64 // so that it is fetched when it appears
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, fetchTimeout)

@@ -64,9 +64,6 @@ func load(dir string, s *store, now clock.Time) (err error) {
 
 // save appends lines to the files of a directory, and waits for the disk.
 func save(dir string, lines []line) error {
-	if err := safepath.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
 	for follows := false; ; follows = true {
 		var err error
 		if lines, err = fill(filepath.Join(dir, newerFile), lines, follows); err != nil || len(lines) == 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/diagnose/history"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/safepath"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -53,6 +54,8 @@ type Service struct {
 	proc    Process
 	set     Settings
 	started time.Time
+	// configuredDir is empty before the first configuration. Only the process's loop uses it.
+	configuredDir string
 
 	loaded   chan struct{} // closed when the stored record has been read
 	recent   atomic.Pointer[history.Recent]
@@ -66,7 +69,7 @@ type Service struct {
 	lastAlive time.Time    // the last sign of the previous vrrp process
 	before    ipc.Snapshot // the last one before the pending transitions
 	store     *store
-	dir       string // empty before the first configuration
+	dir       string // where the lines are saved
 	unsaved   []line
 	members   map[string]*member // by UUID
 }
@@ -85,7 +88,8 @@ func New(ctx context.Context, proc Process, set Settings) *Service {
 func (s *Service) Subscriptions() host.Service {
 	return host.Service{
 		Name: "history of moves", Apply: s.apply, StateChanged: s.priorityChanged, VRRPCrashed: s.vrrpCrashed,
-		Stop: s.stop, HandOver: func(*host.Bequest) error { s.finish(s.saveLines); return nil },
+		Stop:        func() { s.finish(s.saveLines, s.sendLastHalves) },
+		HandOver:    func(*host.Bequest) error { s.finish(s.saveLines); return nil },
 		MeshStarted: func(context.Context) { s.wake() }, MemberAlive: s.memberAlive, MembersChanged: s.membersChanged,
 		Report:     func(n *status.Node) { n.Alarms = append(n.Alarms, s.recent.Load().Flapping(time.Now())...) },
 		Diagnose:   func(_ context.Context, in *diagnose.Input) { in.Moves = *s.recent.Load() },
@@ -143,17 +147,14 @@ func (s *Service) awaitLoad(ctx context.Context) bool {
 
 func (s *Service) apply(o *host.Offer) {
 	dir := s.set.Dir(o)
-	s.mu.Lock()
-	previous := s.dir
-	s.dir = dir
-	s.mu.Unlock()
-	switch previous {
+	switch s.configuredDir {
 	case dir:
 	case "":
 		go s.run(dir)
 	default:
 		go s.moveTo(dir)
 	}
+	s.configuredDir = dir
 }
 
 // run loads the record, and then announces and summarizes each change.
@@ -168,7 +169,7 @@ func (s *Service) run(dir string) {
 		}
 	}
 	s.mu.Lock()
-	s.store = stored
+	s.store, s.dir = stored, dir
 	s.mu.Unlock()
 	s.importEvents()
 	close(s.loaded)
@@ -259,6 +260,10 @@ func (s *Service) moveTo(dir string) {
 	if !s.awaitLoad(s.ctx) {
 		return
 	}
+	if err := safepath.MkdirAll(dir, 0o700); err != nil {
+		s.set.Log.Error("cannot move the history of moves", "err", err)
+	}
+	defer s.wake() // after the locks, so that the lines can be saved
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	now := clock.Now()
@@ -269,12 +274,12 @@ func (s *Service) moveTo(dir string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	previous := s.store
-	s.store, s.unsaved = merged, nil
+	s.store, s.dir = merged, dir
+	s.unsaved = nil
 	merged.lose(previous.lostUntil, now.Wall)
 	for _, e := range previous.entries {
 		s.addLocked(new(*e), now)
 	}
-	s.wake()
 }
 
 const (
@@ -368,6 +373,9 @@ const finishTimeout = 100 * time.Millisecond
 
 // finish flushes the pending transitions, and runs the jobs concurrently for at most finishTimeout.
 func (s *Service) finish(jobs ...func()) {
+	if s.configuredDir == "" {
+		return
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -386,15 +394,6 @@ func (s *Service) finish(jobs ...func()) {
 	select {
 	case <-done:
 	case <-time.After(finishTimeout):
-	}
-}
-
-func (s *Service) stop() {
-	s.mu.Lock()
-	isConfigured := s.dir != ""
-	s.mu.Unlock()
-	if isConfigured {
-		s.finish(s.saveLines, s.sendLastHalves)
 	}
 }
 

@@ -9,6 +9,7 @@ package history
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -77,6 +78,13 @@ func (h *Half) is(reasons ...reasoncode.Code) bool { return slices.Contains(reas
 func (h *Half) isPrompt() bool {
 	return h.isRelease() && h.is(reasoncode.Handover, reasoncode.Barred, reasoncode.Shutdown, reasoncode.TrackerFailed,
 		reasoncode.Removed, reasoncode.Reconfigured, reasoncode.NoSourceAddress, reasoncode.ConfigOutdated)
+}
+
+// mayResignLate reports whether the advert with priority 0 can come long after the node has stopped
+// serving, as it does after a stall, or when a link comes up again.
+func (h *Half) mayResignLate() bool {
+	isLinkDown := strings.HasPrefix(h.Tracker, "link:") || h.Reason == reasoncode.NoSourceAddress
+	return !h.yields() && (isLinkDown || !h.isPrompt())
 }
 
 // isFenced reports whether the node released because it had lost its lease or had stalled. It notices

@@ -3,6 +3,7 @@ package history
 import (
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -56,6 +57,9 @@ func between(previous, next *Holding, ofNodes []*Half) Move {
 	if previous.End != nil && !previous.End.isRelease() && (next.Node == "" || next.Node == previous.Node) {
 		m.Cause = previous.Node + " restarted without releasing the address"
 	}
+	if previous.hasCrashedBefore(takeover) {
+		m.Cause += ", because its vrrp process had died"
+	}
 	if drill := previous.drillBefore(next, ofNodes); drill != nil && !m.Planned {
 		m.Cause, m.IsFault = drill.Text+"; "+m.Cause, false
 	}
@@ -80,6 +84,18 @@ func (h *Holding) releaseBefore(next *Holding) *Half {
 		return nil
 	}
 	return end
+}
+
+// maxRespawnTime is how soon after a crash the next vrrp process reports its first state.
+const maxRespawnTime = 5 * time.Second
+
+// hasCrashedBefore reports whether a takeover followed the resignation that a node sends for its dead
+// vrrp process. takeover may be nil.
+func (h *Holding) hasCrashedBefore(takeover *Half) bool {
+	if takeover == nil || takeover.Reason != reasoncode.MasterResigned || h.End == nil || h.End.From == ipc.Master {
+		return false
+	}
+	return h.End.At.Sub(takeover.At).Abs() < maxRespawnTime
 }
 
 // maxDrillDelay is how long a drill takes to move an address, besides the successor's timer.
@@ -109,8 +125,7 @@ func vacancy(release, takeover *Half) (bound time.Duration) {
 		return 0
 	}
 	served := takeover.At.Add(millis(takeover.SpanMS + takeover.LagMS))
-	// A holder that resigns after a stall has been silent for longer than its last advert suggests.
-	isSignLate := release != nil && !release.isPrompt() && !release.yields() && !takeover.followsSilence()
+	isSignLate := release != nil && release.mayResignLate() && !takeover.followsSilence()
 	if heard, isKnown := takeover.Sign(); isKnown && !isSignLate {
 		bound = served.Sub(heard)
 	}

@@ -26,7 +26,7 @@ type Time struct {
 func Now() Time { return Time{Boot: bootID(), Since: SinceBoot(), Wall: time.Now().Round(0)} }
 
 // SinceBoot reads CLOCK_BOOTTIME. It is a variable because that clock does not follow virtual time
-// in tests. Only package lab/virtual assigns it, during package initialisation.
+// in tests. Only tests and package lab/virtual assign it.
 var SinceBoot = func() time.Duration {
 	var ts unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) // always exists
