@@ -298,7 +298,9 @@ func (s *Service) flush(ctx context.Context) {
 	last, lastAlive := s.store.last[""], s.lastAlive
 	s.recorder.pending, s.before = nil, ipc.Snapshot{}
 	s.mu.Unlock()
-	if list = s.held.keep(list, lastAlive); len(list) == 0 {
+	slices.SortStableFunc(list, func(a, b transition) int { return a.At.Compare(b.At) }) // some were noticed late
+	list = s.held.keep(list, lastAlive)
+	if len(list) == 0 {
 		return
 	}
 	if slices.ContainsFunc(list, func(t transition) bool { return t.IsTakeover() }) {

@@ -83,7 +83,7 @@ func (h *Half) isPrompt() bool {
 // mayResignLate reports whether the advert with priority 0 can come long after the node has stopped
 // serving, as it does after a stall, or when a link comes up again.
 func (h *Half) mayResignLate() bool {
-	isLinkDown := strings.HasPrefix(h.Tracker, "link:") || h.Reason == reasoncode.NoSourceAddress
+	isLinkDown := strings.HasPrefix(h.Tracker, "link:") || strings.HasPrefix(h.Tracker, "vmac:") || h.Reason == reasoncode.NoSourceAddress
 	return !h.yields() && (isLinkDown || !h.isPrompt())
 }
 

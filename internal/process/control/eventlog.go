@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/internal/util/safepath"
 	"github.com/keepmesh/keepmesh/internal/util/xslices"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // localStateDir returns where the event log, maintenance and holds of this node are kept: in
@@ -66,9 +67,32 @@ func (l *eventLogService) recordState(s *ipc.State) {
 	e := events.StateChange(s, predecessor, vacant)
 	e.Node, e.PeerName = l.p.node(), l.p.memberAt(e.Peer)
 	if s.Kind == ipc.Instance {
-		l.p.moves.StateChanged(s, &e)
+		l.recordHalf(s, &e)
 	}
 	l.p.recordEvent(e)
+}
+
+// recordHalf adds a transition to the history of moves. When many instances move together, some
+// messages are lost. The snapshot that has revealed such a transition still has its time and cause.
+func (l *eventLogService) recordHalf(s *ipc.State, e *events.Event) {
+	if s.Cause.Code == reasoncode.NoticedLate {
+		snap := l.p.snapshots.Latest()
+		if i := snap.Named(s.Name); i != nil && explainsTransition(i) {
+			s = new(*s)
+			s.At = i.Since
+			s.Reason, s.Cause = i.Reason, i.Cause
+			e = new(events.StateChange(s, "", 0))
+			e.Node, e.PeerName = l.p.node(), l.p.memberAt(e.Peer)
+		}
+	}
+	l.p.moves.StateChanged(s, e)
+}
+
+// explainsTransition reports whether the cause of an instance's state can be that of a release or takeover.
+// Otherwise more than one transition was lost.
+func explainsTransition(i *ipc.InstanceStatus) bool {
+	isLater := !i.IsMaster() && (i.Cause.Code == reasoncode.FaultCleared || i.Cause.Code == reasoncode.Startup)
+	return i.Cause.Code != "" && !i.Since.IsZero() && !isLater
 }
 
 // memberAt returns the name of the member that sends its adverts from source, or "".

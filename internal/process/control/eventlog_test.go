@@ -9,7 +9,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/events"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/cluster"
 	"github.com/keepmesh/keepmesh/internal/service/host"
+	"github.com/keepmesh/keepmesh/internal/service/snapshot"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -31,4 +34,23 @@ func TestEventsSurviveRestartAfterJoin(t *testing.T) {
 		}
 	}
 	t.Error("the events were not written to data_dir")
+}
+
+func TestTransitionThatIsNoticedLateKeepsItsCause(t *testing.T) {
+	p := &process{ctx: t.Context(), log: slog.New(slog.DiscardHandler), eventLog: events.NewLog(), snapshots: snapshot.NewCache(), cluster: cluster.NewCurrent()}
+	p.nodeName.Store(new("n1"))
+	offer := &host.Offer{}
+	offer.Config.RunDir = t.TempDir()
+	service := newMoves(p, nil)
+	service.Apply(offer)
+	defer service.Stop()
+	released := time.Now().Add(-time.Second)
+	p.snapshots.Add(&ipc.Snapshot{At: time.Now(), Instances: []ipc.InstanceStatus{
+		{Name: "VI_1", State: "BACKUP", Since: released, Reason: "maintenance by root", Cause: ipc.Cause{Code: reasoncode.Handover}},
+	}})
+	late := ipc.State{Kind: ipc.Instance, Name: "VI_1", From: ipc.Master, To: ipc.Backup, At: time.Now(), Cause: ipc.Cause{Code: reasoncode.NoticedLate}}
+	(&eventLogService{p: p}).recordState(&late)
+	if got := p.moves.Record(t.Context()).Halves; len(got) != 1 || got[0].Text != "maintenance by root" || !got[0].At.Equal(released) {
+		t.Errorf("got %+v", got)
+	}
 }
