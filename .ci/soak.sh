@@ -31,7 +31,7 @@ part_soak-simulations() {
 
 part_soak-labs() {
 	soak_tests "$SOAK" "$e2e" TestMixedSpeedsAndThePreviousRelease -parallel 3
-	soak_tests "$SOAK" "$e2e" "TestClusterUnderRandomFaults TestMovesMatchWhatAClientSaw TestScriptsOfTwoNodesAreNeverBothMaster"
+	soak_tests "$SOAK" "$e2e" "TestClusterUnderRandomFaults TestScriptsOfTwoNodesAreNeverBothMaster TestMovesMatchWhatAClientSaw"
 	soak_tests "$SOAK" "$e2e" "TestPoolWithNopreempt TestPoolInTrouble TestSurvivorsOfAPoolAreNotAlone TestReportedHolderMatchesARP TestAdvisedCommandsHelp"
 	soak_tests "$SOAK" "$e2e" TestOverlappingOperations
 	soak_tests "$SOAK" "$e2e" TestDefaultFenceSearch
