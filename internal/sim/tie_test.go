@@ -11,12 +11,13 @@ import (
 )
 
 // tied returns a cluster in which lb1 holds, and the backups have equal priorities. The node IDs fall as the
-// addresses rise.
-func tied(t *testing.T, count int, policy string, seed int) *Cluster {
+// addresses rise. old has the indexes of the nodes that run the previous release.
+func tied(t *testing.T, count int, policy string, seed int, old ...int) *Cluster {
 	t.Helper()
 	list := nodes(t, count, policy, strings.Replace(one, "priority PRIORITY", "@lb1 priority 150", 1))
 	for n := range list {
 		list[n].UUID = lease.NodeID{byte(9 - n)}
+		list[n].ElectsByAddress = slices.Contains(old, n)
 	}
 	c, err := New(list, Options{Seed: uint64(seed), Gateways: true, Skew: 0.0005})
 	if err != nil {
@@ -67,18 +68,7 @@ func TestTieHasOneWinnerBesideADeadMember(t *testing.T) {
 func TestElectionKeepsTheAddressOrderBesideAnOldRouter(t *testing.T) {
 	for old := range 3 {
 		t.Run(fmt.Sprint("lb", old+1), func(t *testing.T) {
-			c := tied(t, 3, "quorum", 1)
-			for _, n := range c.nodes {
-				n.do(func(p *process) {
-					p.wire.Peers = slices.Clone(p.wire.Peers)
-					for k := range p.wire.Peers { // the old node itself always uses the address
-						p.wire.Peers[k].AllowsIDOrder = n.id != old && p.wire.Peers[k].Name != c.nodes[old].Name
-					}
-					if err := p.speaker.SetPeerLink(p.wire); err != nil {
-						t.Error(err)
-					}
-				})
-			}
+			c := tied(t, 3, "quorum", 1, old)
 			since := c.Now()
 			if got := successorsAfter(t, c, "lb1 stops"); !slices.Equal(got, []string{"lb3"}) {
 				t.Errorf("%v took over, want lb3", got)
