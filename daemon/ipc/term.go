@@ -20,7 +20,7 @@ func (t *Term) Label() string {
 	if _, name, found := strings.Cut(t.Tracker, ":"); found {
 		return name
 	}
-	label, _, _ := strings.Cut(t.Cause, ":")
+	label, _, _ := strings.Cut(t.Cause, ": ")
 	return label
 }
 

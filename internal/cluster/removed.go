@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -30,7 +31,7 @@ type removal struct {
 }
 
 func (d *removal) text() string {
-	return fmt.Sprintf("this node was removed from the cluster %s on %s; %s", d.Cluster, d.At.Format("2006-01-02 15:04"), removalAdvice)
+	return fmt.Sprintf("this node was removed from the cluster %s on %s; %s", d.Cluster, phrase.Minute(d.At), removalAdvice)
 }
 
 const removalAdvice = "run `keepmesh cluster leave` to take this host out for good, or `keepmesh cluster reset` to make it a new member"

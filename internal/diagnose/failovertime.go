@@ -142,7 +142,7 @@ func stallHistoryText(n *status.Node, now time.Time) string {
 	case p.YoungS > 0:
 		return "It can drop to 0.4 s after 8 days of monitoring (" + phrase.Age(time.Duration(p.YoungS)*time.Second) + " left)"
 	case p.Cause != nil:
-		return n.Name + " stalled for " + phrase.Stall(p.Cause.MS, localTime(n, p.Cause.At, now), now)
+		return n.Name + " stalled for " + phrase.Stall(p.Cause.MS, localTime(n, p.Cause.At, now))
 	}
 	return "The stall history of " + n.Name + " has not been read yet"
 }

@@ -42,7 +42,7 @@ func TestFailoverTimeAndItsReason(t *testing.T) {
 		want     string // in status; explain says the same of the successor
 	}{
 		{300, "", nil, "", "Failover time: 0.4 s"},
-		{2000, "record", &status.Pace{AfterMS: 2400, Cause: &status.Standstill{At: night, MS: 1200}}, "", "Failover time: 2.4 s. lb1 stalled for 1.2 s on Thursday 02:13. To shorten it now, set failover_speed quick"},
+		{2000, "record", &status.Pace{AfterMS: 2400, Cause: &status.Standstill{At: night, MS: 1200}}, "", "Failover time: 2.4 s. lb1 stalled for 1.2 s on Thursday " + night.Format("2006-01-02 15:04 -0700") + ". To shorten it now, set failover_speed quick"},
 		{2500, "record", &status.Pace{YoungS: 3 * 24 * 3600}, "", "Failover time: 3.0 s. It can drop to 0.4 s after 8 days of monitoring (3 d 0 h left). To shorten it now, set failover_speed quick"},
 		{2500, "unscheduled", nil, "operation not permitted", "Failover time: 3.0 s. lb1 has no real-time scheduling (operation not permitted)"},
 		{2500, "keepalived", nil, "", "Failover time: 3.0 s. A router of this instance is not a member of the cluster"},

@@ -37,14 +37,14 @@ func TestForecast(t *testing.T) {
 		{name: "healthy", degrade: func(*Input, *status.Node, *status.Node, *status.Node) {}, want: ": lb2 takes over within 0.4 s.", tolerance: 1},
 		{
 			name: "a voter is down", degrade: func(_ *Input, _, _, lb3 *status.Node) { lb3.Live = false },
-			want: ", no node takes over: lb3 is down, and 2 of 3 voters are needed.", pending: "lb3",
+			want: ", no node takes over: lb3 is unreachable, and 2 of 3 voters are needed.", pending: "lb3",
 		},
 		{
 			name: "a voter is down, and the successor has an earlier release",
 			degrade: func(in *Input, _, lb2, lb3 *status.Node) {
 				lb3.Live, lb2.Voters, in.Voters = false, nil, []string{"lb1", "lb2", "lb3"}
 			},
-			want: ", no node takes over: lb3 is down, and 2 of 3 voters are needed.", pending: "lb3",
+			want: ", no node takes over: lb3 is unreachable, and 2 of 3 voters are needed.", pending: "lb3",
 		},
 		{
 			name: "a voter keeps refusing",

@@ -78,7 +78,7 @@ func TestForgottenMemberIsDiagnosedLikeADeadOne(t *testing.T) {
 	s := pair().dies("lb2", time.Hour)
 	s.Self.Config.ForOthers = []string{"lb2"}
 	s.Others[0] = status.Node{Name: "lb2", Unheard: true, Signs: s.Others[0].Signs}
-	says(t, s.Input, "lb2 is down; there is no backup", "silent on the LAN", "both nodes hold", "!not a member", "!last report", "!daemon")
+	says(t, s.Input, "lb2 is unreachable; there is no backup", "silent on the LAN", "both nodes hold", "!not a member", "!last report", "!daemon")
 	if got := Assemble(s.Input); len(got.Members) != 1 || len(got.AbsentMembers) != 1 || got.Code() != 1 {
 		t.Errorf("members %v, absent %v, code %d", got.Members, got.AbsentMembers, got.Code())
 	}

@@ -149,26 +149,23 @@ func (in *Input) absence(a *Absent) obstacle {
 	return being(reasoncode.NodeDown, a.Name, "down")
 }
 
-// silence describes a node without a current report. It is called down only if no probe says
-// otherwise.
+// silence describes a node without a current report.
 func silence(x *status.Node) datedObstacle {
-	o := being(reasoncode.NodeDown, x.Name, "down")
-	signs := &x.Signs
+	o := being(reasoncode.NodeDown, x.Name, downOrUnreachable(x))
 	switch {
 	case x.Maintenance != nil:
 		o = being(reasoncode.InMaintenance, x.Name, "down for maintenance")
-	case x.Live, signs.Port == status.Answers:
+	case x.Live, x.Signs.Port == status.Answers:
 		o = being(reasoncode.NodeDown, x.Name, "not responding")
-	case mayBeRunning(signs), x.Late && signs.Port != status.Refuses:
-		o = being(reasoncode.NodeDown, x.Name, "unreachable")
 	}
 	return datedObstacle{o, later(x.AsOf, x.Lost)}
 }
 
-// mayBeRunning reports whether the probes of an unreachable node point to the network.
-func mayBeRunning(signs *status.Signs) bool {
-	hostIsUp := signs.LAN == status.Answers || signs.LAN == status.Unresolved || signs.Lossy
-	return signs.Untrusted || signs.DownLink != "" || signs.Port == status.Unrouted || (signs.Port == status.Silent && hostIsUp)
+// downOrUnreachable calls a node down only if it has stopped, which nil stands for, or if its host
+// refuses connections. A silent host may only be cut off, and still hold addresses.
+func downOrUnreachable(x *status.Node) string {
+	isDown := x == nil || (x.Signs.Port == status.Refuses && !x.Signs.Untrusted)
+	return phrase.Either(isDown, "down", "unreachable")
 }
 
 // obstacleOf returns what keeps a node from being a spare, apart from votes.

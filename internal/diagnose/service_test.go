@@ -112,7 +112,7 @@ func TestVerdict(t *testing.T) {
 		}), good, "", "", 0},
 		"a bonus that moves": {pair().weighs(51, ""), good, "", "", 0},
 
-		"the backup dies":           {pair().dies("lb2", recently), thin + "lb2 is down; there is no backup", "lb1", "node_down/lb2", 1},
+		"the backup dies":           {pair().dies("lb2", recently), thin + "lb2 is unreachable; there is no backup", "lb1", "node_down/lb2", 1},
 		"the backup stops":          {pair().stops(nil), thin + "lb2 is down; there is no backup", "lb1", "node_down/lb2", 1},
 		"it stops for maintenance":  {pair().stops(maintenance), thin + "lb2 is down for maintenance; there is no backup", "lb1", "in_maintenance/lb2", 0},
 		"its maintenance expires":   {pair().stops(&status.Maintenance{Until: now}), thin + "lb2 is down; there is no backup", "lb1", "node_down/lb2", 1},
@@ -122,16 +122,16 @@ func TestVerdict(t *testing.T) {
 		"its link is down":          {pair().with(func(s *site) { s.inst("lb2").State = "FAULT" }), thin + "lb2 is in FAULT; there is no backup", "lb1", "instance_fault/lb2", 1},
 		"it would drop the traffic": {pair().flawed("lb2", reasoncode.TrafficDropped), thin + "vrrp_strict drops the traffic on lb2; there is no backup", "lb1", "traffic_dropped", 1},
 		"it lacks an address":       {pair().with(func(s *site) { s.inst("lb1").Excluded = []string{"10.0.0.7/24"} }), thin + "10.0.0.7 is not configured on lb2; there is no backup", "lb1", "instance_mismatch", 1},
-		"the witness dies":          {withWitness().dies("w", recently), thin + "w is down; one more failure stops the service", "lb1 lb2", "node_down/w", 1},
+		"the witness dies":          {withWitness().dies("w", recently), thin + "w is unreachable; one more failure stops the service", "lb1 lb2", "node_down/w", 1},
 		"a keepalived holds, and the witness is dead": {withWitness().dies("w", long).dies("lb2", recently).with(func(s *site) {
 			s.inst("lb1").State, s.inst("lb1").Heard = "BACKUP", []ipc.Heard{{Source: "10.0.0.77", Wire: "lan", Priority: 200}}
-		}), thin + "lb2 is down; one more failure stops the service", "", "node_down/lb2 node_down/w", 1},
+		}), thin + "lb2 is unreachable; one more failure stops the service", "", "node_down/lb2 node_down/w", 1},
 		"maintenance with a dead witness": {
 			withWitness().dies("w", long).with(func(s *site) { s.node("lb2").Maintenance = maintenance }),
-			thin + "w is down; one more failure stops the service", "lb1 lb2", "node_down/w", 1,
+			thin + "w is unreachable; one more failure stops the service", "lb1 lb2", "node_down/w", 1,
 		},
-		"on_mesh_loss hold":          {withWitness().dies("w", recently).with(func(s *site) { s.inst("lb1").HoldsUnleased = true }), thin + "w is down; one more failure stops the service", "lb1", "node_down/w", 1},
-		"a witness's backup dies":    {withWitness().dies("lb2", recently), thin + "lb2 is down; there is no backup", "lb1 w", "node_down/lb2", 1},
+		"on_mesh_loss hold":          {withWitness().dies("w", recently).with(func(s *site) { s.inst("lb1").HoldsUnleased = true }), thin + "w is unreachable; one more failure stops the service", "lb1", "node_down/w", 1},
+		"a witness's backup dies":    {withWitness().dies("lb2", recently), thin + "lb2 is unreachable; there is no backup", "lb1 w", "node_down/lb2", 1},
 		"a weight equal to the gap":  {pair().weighs(-50, ""), thin + "the weight of chk moves nothing on lb1; a dead service would keep its address", "", "weight_too_small", 1},
 		"a small bonus":              {pair().weighs(2, ""), thin + "the weight of chk moves nothing on lb1; a dead service would keep its address", "", "weight_too_small", 1},
 		"a weight under nopreempt":   {pair().weighs(-60, "nopreempt"), thin + "the weight of chk moves nothing on lb1; a dead service would keep its address", "", "weight_too_small", 1},
@@ -139,7 +139,7 @@ func TestVerdict(t *testing.T) {
 		"the holder drops traffic":   {pair().flawed("lb1", reasoncode.TrafficDropped), out + "vrrp_strict drops the traffic on lb1", "", "traffic_dropped", 2},
 		"the holder's check fails":   {pair().weighs(-60, "").fails("lb2", "BACKUP", long).fails("lb1", "MASTER", recently), out + "check chk fails on lb1", "", "check_failed/lb1 check_failed/lb2", 2},
 		"both services are dead":     {pair().fails("lb2", "FAULT", long).fails("lb1", "FAULT", recently), out + "nobody holds VI_1 (10.0.0.100); check chk fails on lb1 and lb2", "", "check_failed/lb1 check_failed/lb2", 2},
-		"the survivor's service too": {pair().dies("lb2", long).fails("lb1", "FAULT", recently), out + "no holder of VI_1 (10.0.0.100) is known; check chk fails on lb1; lb2 is down", "", "check_failed/lb1 node_down/lb2", 2},
+		"the survivor's service too": {pair().dies("lb2", long).fails("lb1", "FAULT", recently), out + "no holder of VI_1 (10.0.0.100) is known; check chk fails on lb1; lb2 is unreachable", "", "check_failed/lb1 node_down/lb2", 2},
 		"the second voter dies": {
 			withWitness().dies("w", long).dies("lb2", recently).with(func(s *site) { s.inst("lb1").State = "BACKUP" }),
 			"No holder is known: lb1 reaches only 1 of 3 voters; lb2 may be serving if the others still reach each other", "", "node_down/lb2 node_down/w", 2,
@@ -175,8 +175,8 @@ func TestDeadPeerOfAPairIsOneAlarmWithoutQuorum(t *testing.T) {
 	var text strings.Builder
 	s.Write(&text)
 	got := text.String()
-	if !strings.HasPrefix(got, "Served without a spare: lb2 is down; there is no backup. Not fenced. edge: 1 of 2 nodes\n") ||
-		strings.Count(got, "\n! ") != 1 || !strings.Contains(got, "\n! lb2 is down; there is no backup. ") ||
+	if !strings.HasPrefix(got, "Served without a spare: lb2 is unreachable; there is no backup. Not fenced. edge: 1 of 2 nodes\n") ||
+		strings.Count(got, "\n! ") != 1 || !strings.Contains(got, "\n! lb2 is unreachable; there is no backup. ") ||
 		strings.Contains(got, "quorum") || strings.Contains(got, "recover") {
 		t.Errorf("got\n%s", got)
 	}

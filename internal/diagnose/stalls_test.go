@@ -11,6 +11,7 @@ import (
 
 func TestExplainNamesLongStalls(t *testing.T) {
 	sunday := time.Date(2026, 3, 1, 2, 13, 0, 0, time.Local)
+	want := "\nlb1 stalled or was cut off for at least 1.2 s on Sunday 2026-03-01 02:13 " + sunday.Format("-0700") + ".\n"
 	for _, c := range []struct {
 		name  string
 		now   time.Time
@@ -18,9 +19,9 @@ func TestExplainNamesLongStalls(t *testing.T) {
 		ahead time.Duration // the offset of the node's clock
 		want  string
 	}{
-		{"in this week", sunday.AddDate(0, 0, 3), 1200, 0, "\nlb1 stalled or was cut off for at least 1.2 s on Sunday 02:13.\n"},
-		{"with a wrong clock", sunday.AddDate(0, 0, 3), 1200, time.Hour, "\nlb1 stalled or was cut off for at least 1.2 s on Sunday 02:13.\n"},
-		{"weeks ago", sunday.AddDate(0, 0, 20), 1200, 0, "\nlb1 stalled or was cut off for at least 1.2 s on 1 March 02:13.\n"},
+		{"in this week", sunday.AddDate(0, 0, 3), 1200, 0, want},
+		{"with a wrong clock", sunday.AddDate(0, 0, 3), 1200, time.Hour, want},
+		{"weeks ago", sunday.AddDate(0, 0, 20), 1200, 0, want},
 		{"a negligible stall", sunday.AddDate(0, 0, 3), 150, 0, ""},
 	} {
 		in := three()

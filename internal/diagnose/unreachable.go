@@ -106,13 +106,13 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) *a
 			because(status.CauseDaemonStalled)
 	case x.Signs.LAN == status.Silent && in.heardLately(routers, x):
 		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too, but an advert arrived a moment ago, so it has just "+
-			"failed or a filter blocks ARP and neighbour discovery. Check whether %s is powered off, paused "+
-			"or unplugged", text, x.Name).because(status.CauseHostSilent)
+			"failed or a filter blocks ARP and neighbour discovery. Check whether %s is cut off from the network, "+
+			"powered off or paused", text, x.Name).because(status.CauseHostSilent)
 	case x.Signs.LAN == status.Silent:
-		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too. Check whether %s is powered off, paused or unplugged", text, x.Name).
+		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too. Check whether %s is cut off from the network, powered off or paused", text, x.Name).
 			because(status.CauseHostSilent)
 	default:
-		return c.add(status.OfNode, "", "%s. Check whether %s is powered off, paused or disconnected", text, x.Name).
+		return c.add(status.OfNode, "", "%s. Check whether %s is cut off from the network, powered off or paused", text, x.Name).
 			because(status.CauseHostSilent)
 	}
 }

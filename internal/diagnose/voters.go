@@ -124,7 +124,7 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 		switch {
 		case voter != nil && voter == lost:
 		case !isRunning(voter) && !votesDespiteLoss(candidate, voter):
-			b.obstacles = append(b.obstacles, name+phrase.Either(voter != nil && mayBeRunning(&voter.Signs), " is unreachable", " is down"))
+			b.obstacles = append(b.obstacles, name+" is "+downOrUnreachable(voter))
 		case voterContact(candidate, name).State == ipc.VoterUnreachable:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s gets no reply from %s on %s", candidate.Name, name, in.peerLinkOf(name)))
 			b.hidden = b.hidden || voterContact(voter, name).State != ipc.VoterStarting // else the peer link may not be up yet

@@ -46,7 +46,7 @@ func TestFailoverOverrideKeepsAddressUntilItExpires(t *testing.T) {
 		if got := w.summary(); got != "lb1 BACKUP 200, lb2 BACKUP 150, lb3 MASTER 201 held" {
 			t.Error(got)
 		}
-		if got := fmt.Sprint(w.node("lb3").events); got != "[operator VI_1 root on lb2 moves it here for 1h0m0s]" {
+		if got := fmt.Sprint(w.node("lb3").events); got != "[operator VI_1 root on lb2 moves it here for 1 h]" {
 			t.Error(got)
 		}
 		// The next failover cancels this one's override.

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/override"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/internal/util/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -71,7 +72,7 @@ func (o *Operator) keep(ctx context.Context, order *keepOrder) error {
 					x.Since, x.Began = before.Since, before.Began // the same move
 					x.Accepted, x.FileBonus = before.Accepted, before.FileBonus
 				} else {
-					news[h.Instance] = fmt.Sprintf("%s moves it here for %s", h.By, max(order.For, order.Then))
+					news[h.Instance] = fmt.Sprintf("%s moves it here for %s", h.By, phrase.Duration(max(order.For, order.Then)))
 				}
 				s.Holds[h.Instance] = x
 			case !had || !h.Since.IsZero() && !same(h.Since, before.since(now)):

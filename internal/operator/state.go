@@ -21,6 +21,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/internal/util/safepath"
 )
 
@@ -185,7 +186,7 @@ func (s *state) override(i *ipc.InstanceStatus, now clock.Time, compare func(*ip
 	if !override.HoldApplies(c.own, h.Accepted, c.rivals) || fileBonus(i) < h.FileBonus {
 		return host.Override{}
 	}
-	cause := "kept here until " + h.until(now).Local().Format("15:04")
+	cause := "kept here until " + phrase.Minute(h.until(now))
 	if h.Moving {
 		cause = "raised for a manual failover to this node"
 	}

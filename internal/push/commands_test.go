@@ -106,7 +106,7 @@ func TestPushThatWaitsForConfirmation(t *testing.T) {
 		kept   bool
 		reason string
 	}{
-		"confirmed": {"confirm", true, ""}, "aborted": {"abort", false, "aborted by bob"}, "timed out": {"", false, "it was not confirmed within 1m0s"},
+		"confirmed": {"confirm", true, ""}, "aborted": {"abort", false, "aborted by bob"}, "timed out": {"", false, "it was not confirmed within 1 min"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(t *testing.T, w *world) {

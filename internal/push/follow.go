@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/push/rollout"
 	"github.com/keepmesh/keepmesh/internal/push/versionlog"
 	"github.com/keepmesh/keepmesh/internal/util/logalarm"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -236,9 +237,9 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 	}
 	switch {
 	case j.Detached != nil:
-		text := "detached from the cluster's configuration since " + j.Detached.Since.Local().Format(time.DateTime) + "; runs its own file"
+		text := "detached from the cluster's configuration since " + phrase.Time(j.Detached.Since) + "; runs its own file"
 		if !j.Detached.Until.IsZero() {
-			text += " until " + j.Detached.Until.Local().Format(time.DateTime)
+			text += " until " + phrase.Time(j.Detached.Until)
 		}
 		say("detached", text, status.Try(status.AboutDetached, "NODE", c.set.Name))
 	case h.Conflict != 0:
@@ -256,7 +257,7 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 		say("wrong", fmt.Sprintf("cannot run %s, which is active in the cluster, and keeps running %s: %s", versionName(h.Kept), runs, problem), try)
 	}
 	if h.Push != nil && h.Push.State == versions.Confirming {
-		say("confirm", fmt.Sprintf("version %d will be rolled back at %s unless it is confirmed", h.Push.Version, time.Now().Add(c.confirmLeft(h.Push)).Local().Format(time.TimeOnly)), status.Try(status.AboutConfirm))
+		say("confirm", fmt.Sprintf("version %d will be rolled back at %s unless it is confirmed", h.Push.Version, phrase.Time(time.Now().Add(c.confirmLeft(h.Push)))), status.Try(status.AboutConfirm))
 	}
 	for what, a := range all {
 		c.host.Alarm("config "+what, a)

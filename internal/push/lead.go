@@ -127,7 +127,7 @@ func (l *leading) warnOfDeadline() {
 		if left <= step && l.push.Options.Confirm > step {
 			if l.reminded != step {
 				l.reminded = step
-				l.c.host.Event(reasoncode.PushConfirmationDue, "", fmt.Sprintf("version %d will be rolled back in %s unless you run keepmesh config confirm", l.push.Version, step))
+				l.c.host.Event(reasoncode.PushConfirmationDue, "", fmt.Sprintf("version %d will be rolled back in %s unless you run keepmesh config confirm", l.push.Version, phrase.Duration(step)))
 			}
 			return
 		}
@@ -349,7 +349,7 @@ func (c *Pusher) written(phase rollout.Phase, push *versions.Push) {
 	case rollout.Keeping:
 		c.host.Event(reasoncode.PushCompleted, "", name+" is active on "+phrase.Either(c.history.hasBranch(), "this node", "all nodes"))
 	case rollout.Confirming:
-		c.host.Event(reasoncode.PushUnconfirmed, "", name+" runs on all nodes and must be confirmed by "+push.Deadline.Local().Format(time.TimeOnly))
+		c.host.Event(reasoncode.PushUnconfirmed, "", name+" runs on all nodes and must be confirmed by "+phrase.Time(push.Deadline))
 	case rollout.Undoing:
 		c.host.Event(reasoncode.PushRolledBack, "", name+" is rolled back: "+rollout.Cause(push.Why))
 	case rollout.Over, rollout.Trying:

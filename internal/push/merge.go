@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/push/versionlog"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // mergeTimeout is how long a command waits for a merge, which follows the election of a leader.
@@ -131,7 +132,7 @@ func (v *versionHistory) branchAlarm(h *versions.Head, problem error) *status.Al
 func conflictText(h *versions.Head) string {
 	describe := func(version uint64) string {
 		e, _ := h.Entry(version)
-		return fmt.Sprintf("version %d on %s (by %s, %s)", version, e.From, e.Who, e.At.Local().Format(time.DateTime))
+		return fmt.Sprintf("version %d on %s (by %s, %s)", version, e.From, e.Who, phrase.Time(e.At))
 	}
 	return fmt.Sprintf("configuration conflict, because both nodes were changed while they were apart: %s and %s. Each keeps its version, and neither preempts. "+
 		"Compare them with `keepmesh config diff %[3]d %[4]d`, then choose with `keepmesh config rollback %[3]d` or `keepmesh config rollback %[4]d`",

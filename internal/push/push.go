@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/push/versionlog"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -271,7 +272,7 @@ func free(h *versions.Head, want *client.ConfigPush) error {
 	if p := h.Push; p != nil {
 		return fmt.Errorf("%s is pushing version %d from %s since %s (push %s); follow it with `keepmesh config pending`, "+
 			"or end it with `keepmesh config abort`",
-			p.Who, p.Version, p.From, p.Since.Local().Format(time.TimeOnly), p.ID)
+			p.Who, p.Version, p.From, phrase.Time(p.Since), p.ID)
 	}
 	if want.Base == nil || *want.Base == h.Kept {
 		return nil
@@ -279,7 +280,7 @@ func free(h *versions.Head, want *client.ConfigPush) error {
 	var between []string
 	for _, e := range h.History {
 		if e.Outcome == versions.Kept && e.Version > *want.Base {
-			between = append(between, fmt.Sprintf("%d by %s from %s at %s %s", e.Version, e.Who, e.From, e.At.Local().Format(time.DateTime), e.Comment))
+			between = append(between, fmt.Sprintf("%d by %s from %s at %s %s", e.Version, e.Who, e.From, phrase.Time(e.At), e.Comment))
 		}
 	}
 	return fmt.Errorf("this is based on version %d, but version %d is active (%s); `keepmesh config diff %[1]d %[2]d` shows the changes in between",

@@ -308,7 +308,7 @@ func (id *Identity) verifyPeer(state tls.ConnectionState, addr string) (Peer, er
 	return Peer{UUID: uuid, Name: leaf.Subject.CommonName, Term: termOf(leaf)}, id.checkOwn(uuid, who, addr)
 }
 
-func day(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
+func day(t time.Time) string { return t.Local().Format("2006-01-02 15:04 -0700") }
 
 func (id *Identity) checkOwn(uuid, who, addr string) error {
 	if uuid != id.uuid {

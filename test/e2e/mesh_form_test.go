@@ -218,7 +218,7 @@ func TestMeshStatusWithoutQuorum(t *testing.T) {
 	// The alarms of the two nodes are merged once their probes have the same result.
 	words := strings.Join(strings.Fields(text), " ")
 	namesBoth := strings.Contains(words, " has the same problem") || strings.Contains(words, " is unreachable (last report")
-	if code != 0 || !strings.Contains(text, "no quorum") || !namesBoth || !strings.Contains(text, " is down; there is no backup") {
+	if code != 0 || !strings.Contains(text, "no quorum") || !namesBoth || !strings.Contains(text, " is unreachable; there is no backup") {
 		t.Errorf("status prints, with code %d:\n%s", code, text)
 	}
 	code, text = f.cli(f.node(3), "cluster", "put", "k", "v")

@@ -26,7 +26,7 @@ func TestPageInABrowserDuringAFault(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 	b := f.browse(f.hostNamed("client"), "http://10.7.0.3:9100/")
 	b.shows("#held .good", "n2")
-	b.shows("#summary", "n1 is down")
+	b.shows("#summary", "n1 is unreachable")
 	b.shows("#name", "edge")
 	b.shows(".bar button", "n1") // although the page was opened after n1 died
 	b.shows("#members tr:first-child td:last-child", " ago")

@@ -63,7 +63,7 @@ func TestPushIsRolledBack(t *testing.T) {
 		f.happened(f.node(1), "ALARM .*rolled back to version 1.*VI_1 is in FAULT on n1")
 	})
 	f.step("nobody confirms", func(t *testing.T, f *fleet) {
-		undone(f, 0, push(f, 3, pushText("", second+"/24"), "--now", "--confirm", "4s"), "keepmesh config confirm", "it was not confirmed within 4s")
+		undone(f, 0, push(f, 3, pushText("", second+"/24"), "--now", "--confirm", "4s"), "keepmesh config confirm", "it was not confirmed within 4 s")
 	})
 	f.step("aborted, and a concurrent push is refused", func(t *testing.T, f *fleet) {
 		undone(f, 0, func() (int, string) {

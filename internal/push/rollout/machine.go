@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
 // The timeouts of a push.
@@ -434,7 +436,7 @@ func (m *Machine) confirm() []Action {
 		m.enter(Keeping)
 		return m.keep()
 	case m.recorded == Confirming && m.now-m.entered >= m.plan.Confirm:
-		m.undo("", fmt.Sprintf("it was not confirmed within %s", m.plan.Confirm))
+		m.undo("", "it was not confirmed within "+phrase.Duration(m.plan.Confirm))
 		return m.rollBack()
 	case m.recorded != Confirming:
 		return m.write(Confirming)

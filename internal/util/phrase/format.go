@@ -64,6 +64,23 @@ func Age(d time.Duration) string {
 	return fmt.Sprintf("%d d %d h", int(d.Hours())/24, int(d.Hours())%24)
 }
 
+// Duration formats a duration that an operator has chosen, as "2 h" or "1 min 30 s". Unlike Age, it
+// rounds only to milliseconds.
+func Duration(d time.Duration) string {
+	d = d.Round(time.Millisecond)
+	var parts []string
+	if hours := int(d / time.Hour); hours > 0 {
+		parts = append(parts, fmt.Sprintf("%d h", hours))
+	}
+	if minutes := int(d % time.Hour / time.Minute); minutes > 0 {
+		parts = append(parts, fmt.Sprintf("%d min", minutes))
+	}
+	if rest := d % time.Minute; rest > 0 || len(parts) == 0 {
+		parts = append(parts, fmt.Sprintf("%g s", float64(rest.Milliseconds())/1000))
+	}
+	return strings.Join(parts, " ")
+}
+
 // Abridged is "A, B" or "A, B, 3 more".
 func Abridged(names []string) string { return FirstOf(names, 2) }
 
@@ -75,8 +92,14 @@ func FirstOf(names []string, count int) string {
 	return strings.Join(names, ", ")
 }
 
-// Stall formats a stall of ms milliseconds as "1.2 s on Sunday 02:13", with a date instead of the weekday after six days.
-func Stall(ms int64, at, now time.Time) string {
-	day := Either(now.Sub(at) > 6*24*time.Hour, "2 January 15:04", "Monday 15:04")
-	return fmt.Sprintf("%s on %s", Age(time.Duration(ms)*time.Millisecond), at.Local().Format(day))
+// Stall formats a stall of ms milliseconds as "1.2 s on Sunday 2026-01-04 02:13 +0100".
+func Stall(ms int64, at time.Time) string {
+	return fmt.Sprintf("%s on %s %s", Age(time.Duration(ms)*time.Millisecond), at.Local().Weekday(), Minute(at))
 }
+
+// Time formats a time for a message of the daemon, as "2026-01-04 02:13:05 +0100". The reader may be
+// in another zone, and the status page converts this format to the browser's.
+func Time(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05 -0700") }
+
+// Minute is like Time, without the seconds.
+func Minute(t time.Time) string { return t.Local().Format("2006-01-02 15:04 -0700") }
