@@ -194,10 +194,16 @@ func (b *browser) press(key string, code int) {
 	b.call(nil, "Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": key, "code": key, "windowsVirtualKeyCode": code})
 }
 
+// resize sets the size of the window. A narrow one is a phone.
+func (b *browser) resize(width, height int) {
+	b.f.t.Helper()
+	b.call(nil, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 640})
+}
+
 // picture saves a screenshot, which `go test -artifacts` keeps.
 func (b *browser) picture(name string, width, height int, scheme string) {
 	b.f.t.Helper()
-	b.call(nil, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 640})
+	b.resize(width, height)
 	b.call(nil, "Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}})
 	var got struct{ Data string }
 	b.call(&got, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": true})
@@ -335,7 +341,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 
 	f.powerOff(first)
 	b.shows("#held .good", "n2")
-	b.shows("#alarms", "Check whether n1 is powered off")
+	b.shows("#alarms", "Check whether n1 is cut off from the network, powered off")
 	b.shows("#h-alarms.warn", "Served without a spare: n1 is")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
 	b.shows("#events", "BACKUP -> MASTER: no answer")

@@ -26,12 +26,16 @@ function freshness() {
   return old > staleAfter ? "stale" : old > quietAfter && pendingSince ? "quiet" : "fresh";
 }
 
+// authorization sends a token as UTF-8. fetch would reject other characters, and never ask the node.
+const authorization = token => token ? {Authorization: "Bearer " + String.fromCharCode(...new TextEncoder().encode(token))} : {};
+
 // request returns the headers and the body of a successful reply, and null after any failure.
 async function request(path, timeout = 10000) {
   const token = connection.token;
   const number = ++connection.requests;
   try {
-    const r = await fetch(path, {signal: AbortSignal.timeout(timeout), headers: token ? {Authorization: "Bearer " + token} : {}});
+    // The ETag of /v1/config names only the active version, so a cached reply would lack a rollback.
+    const r = await fetch(path, {cache: "no-store", signal: AbortSignal.timeout(timeout), headers: authorization(token)});
     // Meanwhile, the user may have entered another token, or a later request may have a reply.
     const isCurrent = token == connection.token && number > connection.answered;
     if (isCurrent) {
@@ -75,7 +79,7 @@ const holdersKey = () => cluster.instances.map(i => [i.name, i.held, holdersOf(i
 const timelineFeed = new Feed(300e3, () => loadedRangeMS() + membersKey() + holdersKey(), async () => {
   const reply = await request("/v1/holders?from=" + new Date(statusTime() - loadedRangeMS()).toISOString());
   if (!reply) return false;
-  const courses = JSON.parse(reply.text);
+  const courses = parseReply(reply.text);
   storeTimelines(courses);
   // A timeline is empty if a node was too slow to send its events, so try again soon.
   timelineFeed.interval = courses.some(c => !c.stretches.length) ? 10e3 : 300e3;
@@ -86,21 +90,31 @@ const timelineFeed = new Feed(300e3, () => loadedRangeMS() + membersKey() + hold
 const eventFeed = new Feed(2 * pollInterval - 500, membersKey, async membersChanged => {
   const seconds = membersChanged ? 3600 : Math.min(3600, Math.ceil((Date.now() - eventFeed.loadedAt) / 1000) + 60);
   const reply = await request(`/v1/cluster/events?age=${seconds}s`);
-  if (reply) storeEvents(reply.text.split("\n").filter(Boolean).map(line => JSON.parse(line)));
+  if (reply) storeEvents(reply.text.split("\n").filter(Boolean).map(parseReply), statusTime() - seconds * 1000);
   return !!reply;
 });
 
 const comparisonFeed = new Feed(30e3, () => membersKey() + cluster.config.hash, async () => {
   if (!cluster.cluster) return true;
   const reply = await request("/v1/config/differences");
-  if (reply) comparison = JSON.parse(reply.text);
+  if (reply) comparison = parseReply(reply.text);
+  return !!reply;
+});
+
+// A push that is rolled back between two polls shows only in the events.
+const pushKey = () => [cluster.config.hash, cluster.push?.version, cluster.push?.state, recentEvents?.find(e => e.reason?.startsWith("push_"))?.at].join();
+
+const pushFeed = new Feed(300e3, () => membersKey() + pushKey(), async () => {
+  if (!cluster.cluster) return true;
+  const reply = await request("/v1/config");
+  if (reply) lastPush = parseReply(reply.text).history?.at(-1);
   return !!reply;
 });
 
 const balancingFeed = new Feed(pollInterval - 500, holdersKey, async () => {
   if (!hasVirtualServers()) return false;
   const reply = await request("/v1/lvs");
-  if (reply) balancing = JSON.parse(reply.text);
+  if (reply) balancing = parseReply(reply.text);
   return !!reply;
 });
 
@@ -109,7 +123,7 @@ async function loadStatus() {
   const reply = await request("/v1/status", staleAfter);
   if (connection.locked) connection.pendingSince = 0;
   if (!reply) return;
-  cluster = JSON.parse(reply.text);
+  cluster = parseReply(reply.text);
   for (const m of cluster.members) if (m.page && m.name != cluster.node) otherPages.set(m.name, m.page);
   extendTimelines();
   render(); // if it throws, the page counts as stale
@@ -117,7 +131,7 @@ async function loadStatus() {
   connection.receivedAt = Date.now();
   connection.pendingSince = 0;
   renderFreshness();
-  for (const feed of [timelineFeed, eventFeed, comparisonFeed, balancingFeed]) feed.refresh();
+  for (const feed of [timelineFeed, eventFeed, comparisonFeed, pushFeed, balancingFeed]) feed.refresh();
 }
 
 async function poll() {

@@ -8,17 +8,17 @@ function renderChecks() {
     groups.set(key, [...(groups.get(key) || []), c]);
   }
   const isProblem = c => c.state != "up" && !c.may_fail;
-  const rows = [...groups.values()].sort((a, b) => isProblem(b[0]) - isProblem(a[0])).map(group => {
+  const rows = [...groups].sort(([, a], [, b]) => isProblem(b[0]) - isProblem(a[0])).map(([key, group]) => {
     const c = group[0], since = group.map(x => x.since).filter(Boolean).sort((a, b) => Date.parse(b) - Date.parse(a))[0];
     const state = c.state == "up" ? span("good", "passing") : c.state == "down" ? span(c.may_fail ? "" : "bad", "failing") : span("warn", "no result yet");
-    return row(headings, [
+    return row(key, headings, [
       [c.name, span("dim", " for " + shortList(unique(group.flatMap(x => x.instances))))],
       group.map(x => x.node).join(", "),
       [state, since && span("dim", " for " + age(since))],
       (c.output || c.cause) && [c.output && el("code", "", c.output), c.cause && span(c.output ? "dim" : "", " " + c.cause)],
     ]);
   });
-  $("checks").hidden = !rows.length;
+  show($("checks"), rows.length > 0);
   update($("results"), table(headings, rows));
 }
 
@@ -51,17 +51,17 @@ const virtualServers = () => hasVirtualServers() && balancing?.virtual_servers |
 function renderVirtualServers() {
   const headings = ["Real server", "State", "Weight", "Connections", "Checks"];
   const servers = virtualServers();
-  $("balancing").hidden = !servers.length;
+  show($("balancing"), servers.length > 0);
   update($("services"), servers.map(v => {
     const notes = [
       v.holders ? "served by " + v.holders.join(", ") : "table of " + (v.node || cluster.node),
       `scheduler ${v.scheduler}`, `live weight ${v.live_weight}`, `quorum ${v.quorum}`,
       v.sorry_server?.in_use && `sorry server ${v.sorry_server.address} in use`, v.kernel != "ok" && v.kernel,
     ];
-    return [
+    return keyed(v.name, el("div", "",
       el("h3", "", v.name, " ", virtualServerState(v), " ", span("dim", notes.filter(Boolean).join(", "))),
       v.uncounted && el("p", "warn", "Connections may be missing: " + v.uncounted),
-      table(headings, v.real_servers.map(r => row(headings, realServerCells(r)))),
-    ];
+      table(headings, v.real_servers.map(r => row(r.address, headings, realServerCells(r)))),
+    ));
   }));
 }

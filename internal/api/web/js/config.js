@@ -1,7 +1,18 @@
-// The comparison of the nodes' configurations.
+// The result of the last push, and the comparison of the nodes' configurations.
 
 // comparison is the latest reply of /v1/config/differences, or null.
 let comparison = null;
+
+// lastPush is the latest entry in the history of /v1/config, if there is one.
+let lastPush = null;
+
+function lastPushText() {
+  const p = lastPush, outcome = {kept: "succeeded", pending: "is in progress", undone: span("warn", "was rolled back")}[p.outcome] || p.outcome;
+  return [
+    `The last push, version ${p.version} by ${p.who} from ${p.from} at ${shortTime(p.at)}`, p.comment && ` (${p.comment})`, ", ",
+    outcome, p.outcome == "undone" && p.why ? [": ", withCode(p.why)] : ".",
+  ];
+}
 
 function changeText(c) {
   const place = (c.path ? c.path + ": " : "") + (c.keyword || "") + " ";
@@ -14,12 +25,13 @@ function changesTable(nodes) {
   const headings = ["Node", "Compared with " + comparison.node];
   return table(headings, nodes.map(o => {
     const changes = lines(o.changes.map(changeText));
-    return row(headings, [o.node, changes.length < 4 ? changes : el("details", "", el("summary", "", changes.length + " settings"), changes)]);
+    return row(o.node, headings, [o.node, changes.length < 4 ? changes : el("details", "", el("summary", "", changes.length + " settings"), changes)]);
   }));
 }
 
 function renderConfig() {
-  $("config").hidden = !comparison;
+  $("config").hidden = !comparison && !lastPush;
+  update($("last-push"), lastPush && lastPushText());
   if (!comparison) return;
   const version = cluster.config.version, others = comparison.others.filter(o => isReachable(o.node));
   // Nodes that run the same pushed version can only differ where that version says so.

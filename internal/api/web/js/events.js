@@ -1,10 +1,11 @@
 // Recent events of all nodes.
 
-const maxEvents = 200, collapsedEvents = 8, collapsedMoves = 4;
+// The page keeps and searches maxStoredEvents, and lists at most maxListedEvents of them.
+const maxStoredEvents = 20000, maxListedEvents = 200, collapsedEvents = 8, collapsedMoves = 4;
 
-// recentEvents is sorted newest first, and null before the first reply.
+// recentEvents is sorted newest first, and null before the first reply. It covers the time from eventsSince, in ms.
 let recentEvents = null;
-let allEventsShown = false;
+let eventsSince = 0;
 
 // displayText is events.Event.Display: it names a member instead of its address, and only once.
 function displayText(e) {
@@ -14,30 +15,40 @@ function displayText(e) {
   return short.split(" ").includes(e.predecessor) ? short : text;
 }
 
-// storeEvents merges a reply into the known events, so those of a node that fails later stay.
-function storeEvents(reply) {
-  const received = reply.reverse().map(e => ({...e, text: displayText(e)}));
-  const byID = new Map([...received, ...(recentEvents || [])].map(e => [`${e.node} ${e.seq}`, e]));
-  recentEvents = [...byID.values()].sort((a, b) => Date.parse(b.at) - Date.parse(a.at)).slice(0, maxEvents);
+const eventID = e => `${e.node} ${e.seq}`;
+
+// storeEvents merges a reply that begins at since into the known events, so those of a node that fails later stay.
+function storeEvents(reply, since) {
+  const received = reply.reverse().map(e => ({...e, text: displayText(e), ms: Date.parse(e.at)}));
+  const byID = new Map([...received, ...(recentEvents || [])].map(e => [eventID(e), e]));
+  recentEvents = [...byID.values()].sort((a, b) => b.ms - a.ms).slice(0, maxStoredEvents);
+  // A page that was asleep has missed events, so its period begins again.
+  const isContinued = eventsSince && since <= eventFeed.loadedAt + connection.clockOffset;
+  if (!isContinued) eventsSince = since;
+  if (byID.size > maxStoredEvents) eventsSince = Math.max(eventsSince, recentEvents.at(-1).ms);
 }
 
-// groupEvents joins the same event on several nodes within a second into one, with a list of nodes.
+// groupEvents joins the same event on several nodes within a second into one, with a list of nodes. A
+// group has the ID of its oldest event, which stays the same while other nodes join it.
 function groupEvents(events) {
-  const groups = [];
+  const groups = [], latest = new Map();
   for (const e of events) {
-    const same = groups.findLast(g => g.text == e.text && g.instance == e.instance && Date.parse(g.at) - Date.parse(e.at) < 1000);
-    if (same && !same.nodes.includes(e.node)) same.nodes.push(e.node);
-    else groups.push({...e, nodes: [e.node]});
+    const topic = `${e.instance} ${e.text}`, same = latest.get(topic);
+    if (same && same.ms - e.ms < 1000 && !same.nodes.includes(e.node)) {
+      same.nodes.push(e.node);
+      same.id = eventID(e);
+    } else {
+      groups.push({...e, nodes: [e.node], id: eventID(e)});
+      latest.set(topic, groups.at(-1));
+    }
   }
   return groups;
 }
 
 function eventItem(e) {
-  const at = new Date(e.at), today = at.toDateString() == new Date().toDateString();
-  const time = el("time", "dim", today ? clockTime(at) : dateTime(at));
-  time.title = e.at;
   const className = e.kind == "ALARM" ? "bad" : e.to == "MASTER" ? "strong" : "";
-  return el("li", "", time, span("", e.nodes.length > 3 ? e.nodes.length + " nodes" : e.nodes.sort().join(", ")), span(className, e.instance && !e.text.startsWith(e.instance) && e.instance + ": ", e.text));
+  const nodes = e.nodes.length > 3 ? e.nodes.length + " nodes" : e.nodes.sort().join(", ");
+  return keyed(e.id, el("li", "", timeLabel(e.at), span("", nodes), span(className, e.instance && !e.text.startsWith(e.instance) && e.instance + ": ", e.text)));
 }
 
 // firstEvents returns the events of the collapsed list. It always has the latest moves, so that gossip cannot hide them.
@@ -47,13 +58,21 @@ function firstEvents(events) {
   return events.filter(e => chosen.includes(e));
 }
 
+// listFooter has the button that expands a list of count entries, and a note if only the latest max are listed.
+function listFooter(kind, count, collapsed, max, command) {
+  const isOpen = !!selected[kind], label = isOpen ? "Show fewer" : count > max ? `Show the latest ${max}` : `Show all ${count}`;
+  return [
+    count > collapsed && disclosure(kind, label, isOpen, () => toggle(kind, "all")),
+    count > max && span("", ` There are ${count}. To see older ones, search or run `, el("code", "", command), "."),
+  ];
+}
+
 function renderEvents() {
-  const query = $("find").value.trim().toLowerCase();
-  const found = groupEvents(recentEvents || []).filter(e => [...e.nodes, e.instance, e.text].join(" ").toLowerCase().includes(query));
-  const empty = !recentEvents ? "Not loaded yet." : query ? "No matching events." : "No events in the last hour.";
-  update($("events"), found.length ? (allEventsShown ? found : firstEvents(found)).map(eventItem) : el("li", "dim", empty));
-  update($("more-events"), found.length > collapsedEvents && disclosure("events", allEventsShown ? "Show fewer" : `Show all ${found.length}`, allEventsShown, () => {
-    allEventsShown = !allEventsShown;
-    renderEvents();
-  }));
+  const matches = historyFilter();
+  const found = groupEvents((recentEvents || []).filter(e => matches(e.instance, e.node, e.text)));
+  const listed = selected.events ? found.slice(0, maxListedEvents) : firstEvents(found);
+  const empty = !recentEvents ? "Not loaded yet." : searchText() ? "No matching events." : "No events.";
+  update($("events-period"), recentEvents && "since " + shortTime(eventsSince));
+  update($("events"), found.length ? listed.map(eventItem) : el("li", "dim", empty));
+  update($("more-events"), listFooter("events", found.length, collapsedEvents, maxListedEvents, "keepmesh events"));
 }

@@ -40,6 +40,10 @@ if (location.hash.startsWith("#from=")) {
   update($("moved"), new URLSearchParams(location.hash.slice(1)).get("from") + " is unreachable, so this page switched to another node. ");
   history.replaceState(null, "", "/");
 }
+// The style sheet scrolls the focus out from under the header, whose height depends on how it wraps.
+const header = document.querySelector("header");
+new ResizeObserver(() => document.documentElement.style.setProperty("--header-height", header.offsetHeight + "px")).observe(header);
+update($("zone"), Intl.DateTimeFormat().resolvedOptions().timeZone);
 poll();
 setInterval(renderFreshness, 250);
 setInterval(switchNodeIfSilent, 2000);

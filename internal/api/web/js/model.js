@@ -4,7 +4,7 @@
 let cluster = null;
 
 // selected is what the user has opened.
-const selected = {pool: "", instance: "", stretch: "", node: "", hearing: ""};
+const selected = {pool: "", instance: "", stretch: "", node: "", hearing: "", alarms: "", events: ""};
 
 function toggle(kind, name) {
   selected[kind] = selected[kind] == name ? "" : name;
@@ -15,6 +15,9 @@ function toggle(kind, name) {
 // statusTime is when the status was taken, by the node's clock. All ages refer to it.
 const statusTime = () => Date.parse(cluster.as_of);
 const age = time => duration(statusTime() - Date.parse(time));
+
+// untilText describes the end of a maintenance or a hold.
+const untilText = time => `until ${shortTime(time)} (${duration(Date.parse(time) - statusTime())} left)`;
 
 // allNodes returns the members and the nodes that gossip has forgotten, sorted by name.
 function allNodes() {

@@ -3,7 +3,7 @@
 // knownReleases remembers each node's version of keepmesh, which it cannot report while it is down.
 const knownReleases = new Map();
 
-const memberStates = {alive: ["good", "up"], suspect: ["bad", "unreachable"], dead: ["bad", "down"], left: ["warn", "stopped"], absent: ["bad", "down"]};
+const memberStates = {alive: ["good", "up"], left: ["warn", "stopped"]};
 
 // nodeState returns the class and the label of a node's state. Only a node without a fault is green.
 function nodeState(m) {
@@ -11,11 +11,9 @@ function nodeState(m) {
   const faults = routers.filter(r => r.state == "FAULT").length;
   if (m.status == "alive" && faults) return ["warn", faults == routers.length ? "in FAULT" : `in FAULT for ${faults} of ${routers.length} instances`];
   if (isUp(m) && (m.status == "suspect" || routers.some(r => r.late))) return ["warn", "slow to reply"];
-  // A minority cannot tell whether the others are down, or only cut off from it.
-  const isOutvoted = cluster.service.in_minority || (!cluster.quorum.have && cluster.quorum.voters > 2);
-  const isFiltered = cluster.alarms.some(a => a.node == m.name && a.cause == "port_blocked");
-  if ((isOutvoted || isFiltered) && ["dead", "absent"].includes(m.status)) return memberStates.suspect;
-  return memberStates[m.status] || ["warn", m.status];
+  // A silent node may only be cut off, and still hold addresses.
+  const isDown = cluster.alarms.some(a => a.node == m.name && ["daemon_down", "daemon_stopped"].includes(a.cause));
+  return memberStates[m.status] || ["bad", isDown ? "down" : "unreachable"];
 }
 
 function nodeRole(m) {
@@ -29,7 +27,7 @@ function nodeRole(m) {
 function maintenanceLabel(name) {
   const m = cluster.maintenance.find(x => x.node == name);
   if (!m) return span("dim", "no");
-  return [span("warn", "for " + age(m.since)), m.until && `, ${duration(Date.parse(m.until) - statusTime())} left`, m.reason && ": " + m.reason];
+  return [span("warn", "for " + age(m.since)), m.by && ", by " + m.by, m.until && ", " + untilText(m.until), m.reason && ": " + m.reason];
 }
 
 // configurationLabel says what a node runs. Only a node's reply has its release and the version of its configuration.
@@ -42,7 +40,7 @@ function nodeDetail(m) {
   const headings = ["Instance", "State", "Priority", "Reason"];
   const voter = cluster.voters?.find(v => v.node == m.name), stall = cluster.standstills.find(s => s.node == m.name);
   const rows = cluster.instances.flatMap(i => routersOf(i).filter(r => r.node == m.name).map(r =>
-    row(headings, [i.name, stateLabel(r.state), r.state != "UNKNOWN" && priorityBreakdown(r), r.reason])));
+    row(i.name, headings, [i.name, stateLabel(r.state), r.state != "UNKNOWN" && priorityBreakdown(r), r.reason])));
   return [
     facts([
       ["Cluster address", m.addr],
@@ -67,11 +65,11 @@ function renderNodes() {
     const open = selected.node == m.name, name = disclosure("node " + m.name, m.name, open, () => toggle("node", m.name));
     const seen = m.last_seen ? age(m.last_seen) + " ago" : isUp(m) ? "now" : "unknown";
     const state = span(...nodeState(m));
-    const tr = row(headings, [name, state, nodeRole(m), maintenanceLabel(m.name), seen, knownReleases.get(m.name)].slice(0, headings.length));
+    const tr = row(m.name, headings, [name, state, nodeRole(m), maintenanceLabel(m.name), seen, knownReleases.get(m.name)].slice(0, headings.length));
     // A phone shows each node in one line, without the cells that have their usual value.
     tr.cells[3].className = cluster.maintenance.some(x => x.node == m.name) ? "labelled" : "usual";
     tr.cells[4].className = isUp(m) ? "usual" : "labelled";
-    return [tr, open && detailRow(headings.length, nodeDetail(m))];
+    return [tr, open && detailRow(m.name, headings.length, nodeDetail(m))];
   })));
 }
 
@@ -99,8 +97,8 @@ function renderHearing() {
   };
   update($("hears"), listeners.length > 0 && [
     el("thead", "", el("tr", "", el("td"), senders.map(from => el("th", "", from)))),
-    el("tbody", "", listeners.map(node => el("tr", "", el("th", "", node + " hears"), senders.map(from => cell(node, from))))),
+    el("tbody", "", listeners.map(node => keyed(node, el("tr", "", el("th", "", node + " hears"), senders.map(from => keyed(from, cell(node, from))))))),
   ]);
   update($("hearing"), note);
-  $("hearing-section").hidden = !hasGap; // on a good day it would only say yes
+  show($("hearing-section"), hasGap); // on a good day it would only say yes
 }

@@ -23,17 +23,23 @@ function quorumFault() {
   return q.alive - (q.unwritable || 0) > q.voters / 2 ? "leader" : "quorum";
 }
 
-// health returns the level and the label for the whole cluster. It alone decides what is green.
+// health returns the level and the label for the whole cluster. It alone decides what is green. It
+// follows the verdict, with which the headline begins.
 function health() {
   const hasAlarm = severity => cluster.alarms.some(a => a.severity == severity);
   if (cluster.service.in_minority) return [isUnserved() ? "critical" : "warning", "In a minority"];
-  if (outages().length || isUnserved()) return ["critical", "Outage"];
-  if (hasAlarm("critical")) return ["critical", "Critical"];
-  if (isUnconfirmed()) return ["warning", "Not confirmed"];
-  if (cluster.alarms.some(a => a.service == "no_spare")) return ["warning", "No spare"];
+  if (isUnserved()) return ["critical", "Outage"];
+  if (isUnconfirmed() && !hasAlarm("critical")) return ["warning", "Not confirmed"];
+  if (outages().length || hasAlarm("critical")) return ["critical", "Critical"];
+  if (cluster.service.state == "no_spare") return ["warning", "No spare"];
   if (cluster.cluster && !cluster.quorum.have) return ["warning", "No " + quorumFault()];
   if (hasAlarm("warning") || allNodes().some(m => m.status != "alive")) return ["warning", "Warning"];
   return ["calm", "Healthy"];
+}
+
+// setText is like update, but also changes selected text.
+function setText(e, text) {
+  if (e.textContent != text) e.textContent = text;
 }
 
 // renderFreshness runs on a timer, because data becomes stale while nothing arrives.
@@ -43,11 +49,13 @@ function renderFreshness() {
     loading: ["unknown", "Loading"], locked: ["unknown", "Token required"], quiet: ["warning", "No reply"], stale: ["critical", "Stale data"],
   }[state];
   $("health").className = level;
-  update($("health"), label);
-  update($("age"), {
+  setText($("health"), label);
+  setText($("age"), {
     fresh: "as of " + clockTime(new Date(connection.receivedAt)), loading: "no reply yet", locked: "this node requires a token",
     quiet: `no reply for ${old}`, stale: `no reply for ${old}, data is stale`,
   }[state]);
+  const isOld = !!cluster && state != "fresh", cause = state == "locked" ? "This node requires a token" : "No reply from " + cluster?.node;
+  setText($("old-data"), isOld ? `${cause}. The data on this page is old, from ${shortTime(connection.receivedAt)}.` : "");
   document.body.classList.toggle("quiet", state == "quiet");
   document.body.classList.toggle("stale", state == "stale" || state == "locked");
   document.body.classList.toggle("empty", !cluster);
@@ -69,7 +77,7 @@ const withCode = text => text.split("`").map((part, n) => n % 2 ? el("code", "",
 function adviceItems(state, adviceOf) {
   return unique(cluster.instances.map(adviceOf)).filter(Boolean).map(text => {
     const names = cluster.instances.filter(i => adviceOf(i) == text).map(i => i.name);
-    return el("li", "dim", `${shortList(names)} ${names.length == 1 ? "is" : "are"} ${state}. `, withCode(text), ".");
+    return keyed(text, el("li", "dim", `${shortList(names)} ${names.length == 1 ? "is" : "are"} ${state}. `, withCode(text), "."));
   });
 }
 
@@ -94,7 +102,9 @@ function alarmItem(a) {
   const worst = headlineAlarm(), isHeadline = worst && a.text.startsWith(worst.text);
   const rest = isHeadline ? a.text.slice(firstSentence(a).length + 2) : a.text;
   const text = withCode(rest);
-  return el("li", "", !isHeadline && span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, a.try && [rest || a.at ? ". Try: " : "Try: ", el("code", "", a.try), a.try_on && " on " + a.try_on]);
+  const remedy = a.try && [rest || a.at ? ". Try: " : "Try: ", el("code", "", a.try), a.try_on && " on " + a.try_on];
+  const item = el("li", "", !isHeadline && span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, remedy);
+  return keyed([a.kind, a.cause, a.subject, a.instance].join(), item);
 }
 
 // alarmItems shortens a run of similar alarms, because one cause may affect every instance.
@@ -105,8 +115,10 @@ function alarmItems(alarms) {
     const group = a.instance ? similar[key(a)] : [], n = group.indexOf(a);
     if (group.length <= 4 || n < 3) return alarmItem(a);
     if (n > 3) return [];
-    const instances = shortList(unique(group.slice(3).map(x => x.instance)));
-    return el("li", "", span(...severities[a.severity]), `${group.length - 3} more alarms of this kind, for ${instances}`);
+    const rest = group.slice(3), isOpen = selected.alarms == key(a);
+    const more = disclosure(key(a), `${rest.length} more alarms of this kind`, isOpen, () => toggle("alarms", key(a)));
+    const item = el("li", "", span(...severities[a.severity]), more, ", for " + shortList(unique(rest.map(x => x.instance))));
+    return [keyed("more " + key(a), item), ...isOpen ? rest.map(alarmItem) : []];
   });
 }
 
@@ -135,7 +147,8 @@ function verdict() {
 
 // headline states the verdict. A good one is followed by the most severe problem, if there is one.
 function headline() {
-  if (cluster.service.state == "no_spare" || isUnserved()) return verdict();
+  if (isUnserved() || isUnconfirmed() || cluster.service.in_minority) return verdict();
+  if (cluster.service.state == "no_spare") return [verdict(), ...outages()].join(". ");
   const worst = headlineAlarm();
   const away = allNodes().filter(m => m.status != "alive").map(m => `${m.name} is ${nodeState(m)[1]}`);
   const problem = outages().join(". ") || worst && alarmHeadline(worst) ||
@@ -143,9 +156,23 @@ function headline() {
   return problem ? verdict() + ". " + problem : verdict();
 }
 
+// operatorItems says what operators have done that still has an effect, and who did it.
+function operatorItems() {
+  const maintenance = cluster.maintenance.map(m => keyed("maintenance " + m.node,
+    el("li", "", `${m.node} is in maintenance`, m.by && " by " + m.by, m.until && ", " + untilText(m.until), m.reason && ": " + m.reason)));
+  // One command can move many instances.
+  const holdKey = h => ["hold", h.node, h.by, h.until].join();
+  const holds = unique(cluster.holds.map(holdKey)).map(key => {
+    const group = cluster.holds.filter(h => holdKey(h) == key);
+    return keyed("hold " + group[0].instance, el("li", "", `${shortList(group.map(h => h.instance))} ${group.length == 1 ? "is" : "are"} kept ${holdText(group[0])}`));
+  });
+  const isRecentRollback = lastPush?.outcome == "undone" && !cluster.push && statusTime() - Date.parse(lastPush.at) < 3600e3;
+  return [...maintenance, ...holds, ...isRecentRollback ? [keyed("push", el("li", "", lastPushText()))] : []];
+}
+
 function renderAlarms() {
   const items = alarmItems(shownAlarms().filter(a => a.kind != "push" && a.text != cluster.service.text)); // those are shown elsewhere
-  for (const m of cluster.maintenance) items.push(el("li", "", `${m.node} is in maintenance`, m.reason && ": " + m.reason));
+  items.push(...operatorItems());
   update($("alarms"), [
     items.length ? items : el("li", "dim", "No alarms."),
     adviceItems("not fenced against split-brain", i => i.fencing.advice), adviceItems("spread over subnets", i => i.unrouted),
@@ -158,7 +185,7 @@ function renderAlarms() {
 
 function renderPush() {
   const p = cluster.push;
-  $("push").hidden = !p;
+  show($("push"), !!p);
   if (!p) return;
   const stage = {trying: "is on trial", confirming: "awaits confirmation", undoing: "is being rolled back: " + p.why}[p.state] || p.state;
   update($("pushed"), `Version ${p.version} from ${p.from}, by ${p.who}, ${stage}. ${p.runs.length} of ${p.nodes.length} nodes run it`,

@@ -13,7 +13,8 @@ function timelineKey(list, x, field) {
   const number = list.filter(other => other[field] == x[field]).indexOf(x);
   return number ? `${x[field]}\n${number}` : x[field];
 }
-const stretchesOf = i => timelines.get(timelineKey(cluster.instances, i, "name")) || [];
+const instanceKey = i => timelineKey(cluster.instances, i, "name");
+const stretchesOf = i => timelines.get(instanceKey(i)) || [];
 const stretchKey = (i, x) => `${i.name} ${x.node} ${x.from}`;
 const selectedStretch = i => stretchesOf(i).find(x => stretchKey(i, x) == selected.stretch);
 
