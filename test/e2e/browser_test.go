@@ -238,7 +238,7 @@ const crowd = `(() => {
 	const draw = render;
 	render = () => { // also overrides a reply that was already on its way
 		cluster = s;
-		timelines = new Map([["VI_38", [{node: "", from: statusTime() - 3e5, to: statusTime()}]]]);
+		timelines = new Map([["VI_38", [{key: "vacant", node: "", from: statusTime() - 3e5, to: statusTime()}]]]);
 		draw();
 	};
 	render();

@@ -122,6 +122,7 @@ func TestPageDuringAnIncident(t *testing.T) {
 		{"many events", pageSearchesAllEvents},
 		{"operators", pageNamesOperators},
 		{"cut-off node", pageOfACutOffNode},
+		{"dead holder", pageRemembersADeadHolder},
 		{"token", pageAsksForAToken},
 		{"old data", pageSaysThatItsDataIsOld},
 	} {
@@ -306,6 +307,10 @@ func pageNamesOperators(b *browser) {
 	b.showsTime("#held dd", "by root on n1, until ", end)
 	b.showsTime("#held .detail td", "kept here until ", end)
 	b.shows("#held .detail", "1 (base 200, lowered: maintenance)")
+	b.shows("#moves tbody tr:first-child", "VI_1n1 to n3")
+	b.shows("#moves tbody tr:first-child", "root on n1")
+	b.shows("#moves tbody tr:first-child", "(planned)at most ")
+	b.showsTime("#moves time", "", time.Now())
 	b.search("moves it here")
 	b.shows("#events", "root on n1 moves it here for 2 h")
 	f.exits(f.node(2), "maintenance off", 0)
@@ -321,6 +326,10 @@ func pageOfACutOffNode(b *browser) {
 	b.shows("#members tbody tr:first-child", "n1unreachable")
 	b.has(`/\bdown\b/.test($('summary').innerText + $('members').innerText)`, "false")
 
+	b.shows("#moves", "n1 to n2")
+	b.click("#moves summary") // the instances that moved together share a row
+	b.satisfies("$('moves').innerText.match(/_public/g).length > 5")
+
 	// The browser still reaches the node, and the footer still has its link.
 	b.click("footer a[href='http://10.7.0.1:9100/']")
 	b.shows("#node", "n1")
@@ -332,6 +341,34 @@ func pageOfACutOffNode(b *browser) {
 	b.has("!document.querySelector('#held .good, .calm')", "true")
 	b.picture("minority", 1280, 800, "light")
 	f.undo(cut)
+}
+
+// The page is opened after the death of a node that held the address earlier.
+func pageRemembersADeadHolder(b *browser) {
+	f, address := b.f, "10.7.0.101"
+	// n2 took the address when n1 was cut off. It has moved back to n1 at the latest now.
+	f.holds(address, "n1")
+	b.search(address)
+	const tenure = "[...document.querySelectorAll('.bar button')].findLast(b => b.textContent == 'n2')?.title"
+	b.satisfies("document.querySelector('.bar button:last-child')?.textContent == 'n1' && !!" + tenure)
+	b.eval("window.focused = [...document.querySelectorAll('.bar button')].findLast(b => b.textContent == 'n2'); focused.focus()")
+	want := b.eval(tenure)
+
+	// A stretch keeps the focus if its times change, and says so if its start is out of range.
+	b.eval(`edits["/v1/holders"] = body => JSON.stringify(JSON.parse(body).map(c => {
+		const stretches = c.stretches.filter(x => x.node == "n2").slice(-1).map(x => ({...x, from: new Date(Date.now() - 2 * 3600e3)}));
+		return {...c, stretches};
+	})); timelineFeed.loadedKey = null; loadStatus()`)
+	b.satisfies("/for at least [12] h/.test(" + tenure + ")")
+	b.has("document.activeElement == focused", "true")
+
+	f.powerOff(f.node(2))
+	b.open("http://10.7.0.3:9100/")
+	b.search(address)
+	b.shows("#members", "n2unreachable")
+	b.satisfies("!!" + tenure)
+	b.has(tenure, want)
+	b.shows("#moves", "n2 to n1")
 }
 
 func pageAsksForAToken(b *browser) {

@@ -22,7 +22,7 @@ var Style string
 
 // Script is the files of js/ in one script. It is inlined and allowed like Style.
 var Script = joinScripts("dom", "patch", "time", "model", "search", "alarms", "summary", "timeline", "instances", "nodes", "checks", "events",
-	"config", "api", "main")
+	"moves", "config", "api", "main")
 
 // joinScripts concatenates files of js/. They share one scope, and run in the given order.
 func joinScripts(names ...string) string {

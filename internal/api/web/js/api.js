@@ -77,13 +77,15 @@ const heldRecently = i => statusTime() - Date.parse(i.owner_since) < 3 * pollInt
 const holdersKey = () => cluster.instances.map(i => [i.name, i.held, holdersOf(i), heldRecently(i), routersOf(i).map(r => r.state)]).join();
 
 const timelineFeed = new Feed(300e3, () => loadedRangeMS() + membersKey() + holdersKey(), async () => {
-  const reply = await request("/v1/holders?from=" + new Date(statusTime() - loadedRangeMS()).toISOString());
-  if (!reply) return false;
-  const courses = parseReply(reply.text);
-  storeTimelines(courses);
-  // A timeline is empty if a node was too slow to send its events, so try again soon.
-  timelineFeed.interval = courses.some(c => !c.stretches.length) ? 10e3 : 300e3;
-  return true;
+  const since = statusTime() - loadedRangeMS(), reply = await request("/v1/holders?from=" + new Date(since).toISOString());
+  if (reply) storeTimelines(parseReply(reply.text), since);
+  return !!reply;
+});
+
+const movesFeed = new Feed(300e3, () => movesPeriodMS() + membersKey() + holdersKey(), async () => {
+  const since = statusTime() - movesPeriodMS(), reply = await request("/v1/moves?from=" + new Date(since).toISOString());
+  if (reply) storeMoves(parseReply(reply.text), since);
+  return !!reply;
 });
 
 // After a change of the members the whole hour is read again, because a node may have returned.
@@ -131,7 +133,7 @@ async function loadStatus() {
   connection.receivedAt = Date.now();
   connection.pendingSince = 0;
   renderFreshness();
-  for (const feed of [timelineFeed, eventFeed, comparisonFeed, pushFeed, balancingFeed]) feed.refresh();
+  for (const feed of [timelineFeed, movesFeed, eventFeed, comparisonFeed, pushFeed, balancingFeed]) feed.refresh();
 }
 
 async function poll() {

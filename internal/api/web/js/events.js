@@ -1,7 +1,7 @@
 // Recent events of all nodes.
 
 // The page keeps and searches maxStoredEvents, and lists at most maxListedEvents of them.
-const maxStoredEvents = 20000, maxListedEvents = 200, collapsedEvents = 8, collapsedMoves = 4;
+const maxStoredEvents = 20000, maxListedEvents = 200, collapsedEvents = 8, collapsedTakeovers = 4;
 
 // recentEvents is sorted newest first, and null before the first reply. It covers the time from eventsSince, in ms.
 let recentEvents = null;
@@ -51,9 +51,9 @@ function eventItem(e) {
   return keyed(e.id, el("li", "", timeLabel(e.at), span("", nodes), span(className, e.instance && !e.text.startsWith(e.instance) && e.instance + ": ", e.text)));
 }
 
-// firstEvents returns the events of the collapsed list. It always has the latest moves, so that gossip cannot hide them.
+// firstEvents returns the events of the collapsed list. It always has the latest takeovers, so that gossip cannot hide them.
 function firstEvents(events) {
-  const moves = events.filter(e => e.to == "MASTER").slice(0, collapsedMoves);
+  const moves = events.filter(e => e.to == "MASTER").slice(0, collapsedTakeovers);
   const chosen = [...moves, ...events.filter(e => !moves.includes(e))].slice(0, collapsedEvents);
   return events.filter(e => chosen.includes(e));
 }

@@ -7,6 +7,7 @@ function render() {
   renderPush();
   fitRange();
   renderInstances();
+  renderMoves();
   renderNodes();
   renderChecks();
   renderVirtualServers();
@@ -19,6 +20,7 @@ $("range").onchange = () => {
   rangeIsPicked = true;
   render();
   timelineFeed.refresh();
+  movesFeed.refresh();
 };
 $("find").oninput = render;
 $("held").onkeydown = moveAlongTimeline;

@@ -4,7 +4,7 @@
 let cluster = null;
 
 // selected is what the user has opened.
-const selected = {pool: "", instance: "", stretch: "", node: "", hearing: "", alarms: "", events: ""};
+const selected = {pool: "", instance: "", stretch: "", node: "", hearing: "", alarms: "", events: "", moves: ""};
 
 function toggle(kind, name) {
   selected[kind] = selected[kind] == name ? "" : name;

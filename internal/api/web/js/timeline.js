@@ -1,7 +1,7 @@
 // The timeline of each instance's holders.
 
-// timelines maps an instance's timelineKey to its stretches in time order: {node, from, to, reason}, with
-// times in ms. An empty node means that nobody held it. In the gaps the holder is unknown.
+// timelines maps an instance's timelineKey to its stretches in time order: {key, node, from, to, reason,
+// isClipped}, with times in ms. An empty node means that nobody held it. In the gaps the holder is unknown.
 let timelines = new Map();
 
 const rangeMS = () => $("range").value * 3600e3;
@@ -15,41 +15,30 @@ function timelineKey(list, x, field) {
 }
 const instanceKey = i => timelineKey(cluster.instances, i, "name");
 const stretchesOf = i => timelines.get(instanceKey(i)) || [];
-const stretchKey = (i, x) => `${i.name} ${x.node} ${x.from}`;
-const selectedStretch = i => stretchesOf(i).find(x => stretchKey(i, x) == selected.stretch);
+const selectedStretch = i => stretchesOf(i).find(x => x.key == selected.stretch);
 
 function describeStretch(i, x) {
-  return `${i.name}: ${x.node || "nobody"} from ${dateTime(new Date(x.from))} for ${duration(x.to - x.from)}` + (x.reason ? ": " + x.reason : "");
+  // The stretch may have begun before the loaded range, or have lasted into a gap.
+  const next = stretchesOf(i).find(other => other.from > x.from), isPartial = x.isClipped || (next?.from ?? statusTime()) - x.to > 1000;
+  const length = (isPartial ? "at least " : "") + duration(x.to - x.from);
+  return `${i.name}: ${x.node || "nobody"} from ${dateTime(new Date(x.from))} for ${length}` + (x.reason ? ": " + x.reason : "");
 }
 
-// fillGaps returns the stretches of current, and the parts of fallback that they do not cover.
-function fillGaps(current, fallback) {
-  const uncovered = current.reduce((parts, c) => parts.flatMap(x =>
-    [{...x, to: Math.min(x.to, c.from)}, {...x, from: Math.max(x.from, c.to)}].filter(part => part.to > part.from)), fallback);
-  const merged = [];
-  for (const x of [...current, ...uncovered].sort((a, b) => a.from - b.from)) {
-    const previous = merged.at(-1);
-    if (previous?.node == x.node && previous.to >= x.from) previous.to = Math.max(previous.to, x.to);
-    else merged.push({...x});
-  }
-  return merged;
-}
+// stretchCount is how many keys stretches have been given.
+let stretchCount = 0;
 
-// storeTimelines takes a reply of /v1/holders. That lacks the events of unreachable nodes, so their
-// stretches are kept from earlier replies.
-function storeTimelines(reply) {
-  const i = cluster.instances.find(selectedStretch), anchor = i && selectedStretch(i);
+// storeTimelines takes a reply of /v1/holders that begins at since.
+function storeTimelines(reply, since) {
   timelines = new Map(reply.map(course => {
-    const key = timelineKey(reply, course, "instance");
-    const current = course.stretches.map(x => ({node: x.node, from: Date.parse(x.from), to: Date.parse(x.to), reason: x.why}));
-    const kept = (timelines.get(key) || []).filter(x => !current.length || x.node && !isReachable(x.node));
-    // Without those events, a reply can mistake such a stretch for a time without a holder.
-    const held = fillGaps(current.filter(x => x.node), kept);
-    return [key, fillGaps(held, current.filter(x => !x.node))];
+    const instance = timelineKey(reply, course, "instance"), previous = [...timelines.get(instance) || []];
+    return [instance, course.stretches.map(x => {
+      const from = Date.parse(x.from), to = Date.parse(x.to);
+      // The times can differ between replies. A stretch inherits the key of the one that it overlaps, and so keeps the focus.
+      const n = previous.findIndex(old => old.node == x.node && old.from < to && old.to > from);
+      const key = n < 0 ? "stretch " + ++stretchCount : previous.splice(n, 1)[0].key;
+      return {key, node: x.node, from, to, reason: x.why, isClipped: from <= since};
+    })];
   }));
-  // The start of a stretch can differ between replies, so select the one that overlaps.
-  const same = anchor && stretchesOf(i).find(x => x.node == anchor.node && x.from < anchor.to && x.to > anchor.from);
-  selected.stretch = same ? stretchKey(i, same) : "";
 }
 
 // extendTimelines extends each last stretch to the present while its holder is unchanged.
@@ -74,7 +63,7 @@ function timelineBar(i) {
   const length = rangeMS(), start = statusTime() - length, minWidth = 1.5; // widths are in percent
   let limit = 100; // each stretch ends before the next begins, so that short ones stay visible
   const buttons = stretchesOf(i).filter(x => x.to >= start).reverse().map(x => {
-    const key = stretchKey(i, x), position = time => Math.max(0, (time - start) / length * 100);
+    const key = x.key, position = time => Math.max(0, (time - start) / length * 100);
     const right = Math.max(Math.min(position(x.to), limit), minWidth), left = Math.min(position(x.from), right - minWidth);
     limit = Math.max(left, position(x.from) - 5); // a burst of them must not shift the rest far
     const b = button(x.node ? "" : "nobody", key, x.node || "nobody", () => {
