@@ -121,6 +121,7 @@ func TestPageDuringAnIncident(t *testing.T) {
 		{"many alarms", pageOpensSimilarAlarms},
 		{"many events", pageSearchesAllEvents},
 		{"operators", pageNamesOperators},
+		{"links", pageLinksToOtherNodes},
 		{"cut-off node", pageOfACutOffNode},
 		{"dead holder", pageRemembersADeadHolder},
 		{"token", pageAsksForAToken},
@@ -147,7 +148,7 @@ func (b *browser) open(url string) {
 
 func pageShowsPushes(b *browser) {
 	f, first := b.f, b.f.node(1)
-	f.pushAndInterrupt(first, thirtyInstances(), "--now", "--confirm", "30m")
+	f.pushAndInterrupt(first, strings.Replace(first.conf, "    priority 250", "@n1 priority 250\n@n2 priority 200\n@n3 priority 150", 1), "--now", "--confirm", "30m")
 	b.shows("#pushed", "awaits confirmation")
 	deadline := time.Now().Add(30 * time.Minute)
 	b.showsTime("#summary", "rolled back at ", deadline)
@@ -316,6 +317,18 @@ func pageNamesOperators(b *browser) {
 	f.exits(f.node(2), "maintenance off", 0)
 }
 
+func pageLinksToOtherNodes(b *browser) {
+	b.click("#members tbody tr:nth-child(2) .more")
+	b.shows("#members .detail a", "http://10.7.0.2:9100/")
+	b.eval("document.querySelector('#members .detail a').focus()")
+	b.press("Enter", 13)
+	b.shows("#node", "n2")
+	b.eval("withText('footer a', 'n1').focus()")
+	b.press("Enter", 13)
+	b.shows("#node", "n1")
+	b.shows("#held", fleetName)
+}
+
 func pageOfACutOffNode(b *browser) {
 	f := b.f
 	cut := f.isolate(f.node(1))
@@ -330,9 +343,7 @@ func pageOfACutOffNode(b *browser) {
 	b.click("#moves summary") // the instances that moved together share a row
 	b.satisfies("$('moves').innerText.match(/_public/g).length > 5")
 
-	// The browser still reaches the node, and the footer still has its link.
-	b.click("footer a[href='http://10.7.0.1:9100/']")
-	b.shows("#node", "n1")
+	b.open("http://10.7.0.1:9100/") // the browser still reaches the node
 	b.shows("#health", "In a minority")
 	b.shows("#quorum", "no quorum")
 	b.shows("#members", "n2unreachable")
