@@ -348,8 +348,10 @@ func pageOfACutOffNode(b *browser) {
 	b.shows("#quorum", "no quorum")
 	b.shows("#members", "n2unreachable")
 	b.shows("#members", "n3unreachable")
-	b.has(`/\bdown\b|Nobody holds/i.test($('summary').innerText + $('members').innerText)`, "false")
+	b.has(`/\bdown\b|nobody/i.test($('h-alarms').innerText + $('held').innerText + $('members').innerText)`, "false")
 	b.has("!document.querySelector('#held .good, .calm')", "true")
+	b.shows("#h-alarms", "n2 or n3 may be serving")
+	b.shows("footer", "other nodes: n2, n3") // from the earlier visit, because n1 cannot ask them now
 	b.picture("minority", 1280, 800, "light")
 	f.undo(cut)
 }

@@ -14,7 +14,16 @@ const connection = {
 };
 
 // otherPages maps the other nodes to their pages. It keeps them for when this node fails.
-const otherPages = new Map();
+let otherPages = new Map();
+
+// storeOtherPages also remembers the pages across visits, because a node that is cut off cannot ask the
+// others for theirs. It uses UUIDs, since a tunnel can serve another cluster at the same URL.
+function storeOtherPages() {
+  const known = JSON.parse(localStorage.getItem("pages")) || {}, pageOf = m => m.release ? m.page : known[m.uuid];
+  const others = cluster.members.filter(m => m.name != cluster.node && pageOf(m));
+  otherPages = new Map(others.map(m => [m.name, pageOf(m)]));
+  localStorage.setItem("pages", JSON.stringify(Object.fromEntries(others.map(m => [m.uuid, pageOf(m)]))));
+}
 
 // freshness returns loading, locked, fresh, quiet or stale.
 function freshness() {
@@ -126,7 +135,7 @@ async function loadStatus() {
   if (connection.locked) connection.pendingSince = 0;
   if (!reply) return;
   cluster = parseReply(reply.text);
-  for (const m of cluster.members) if (m.page && m.name != cluster.node) otherPages.set(m.name, m.page);
+  storeOtherPages();
   extendTimelines();
   render(); // if it throws, the page counts as stale
   connection.clockOffset = Date.parse(reply.headers.get("Keepmesh-Clock")) - Date.now() || 0;
