@@ -14,7 +14,7 @@ import (
 // A push replaces the whole configuration, and --yes hides the question that says what is lost.
 func TestTypedPushesAsk(t *testing.T) {
 	// The first push of a new cluster can lose nothing, and a job cannot answer.
-	allowed := map[string]int{"README.md": 1, "docs/tutorial.md": 1, "docs/playground.md": 1, "docs/push.md": 1}
+	allowed := map[string]int{"README.md": 1, "docs/tutorial.md": 1, "docs/push.md": 1}
 	unasked := regexp.MustCompile(`keepmesh config (push|edit|rollback).* (--yes|-y)\b`)
 	for _, d := range documents(t) {
 		count := 0

@@ -21,7 +21,7 @@ func tutorialSite(t *testing.T, hasThirdVote bool) *site {
 	s.canReboot = true
 	p := s.withNodes("lb", 2).open("tutorial.md")
 	p.omit("4. Stop the service", "5. Pull the plug")
-	p.follow("1. Install", "2. Join the nodes", "3. Push a configuration")
+	p.buildTutorialPair()
 	if !hasThirdVote {
 		p.omit(tutorialThirdVote)
 		return s

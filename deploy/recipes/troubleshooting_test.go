@@ -24,7 +24,7 @@ func TestTroubleshooting(t *testing.T) {
 	s.holds(serviceAddress, "lb1")
 
 	s.run("lb1", "systemctl stop nginx")
-	s.holds(serviceAddress, "lb2")
+	s.server(serviceAddress, "lb1")
 	s.run("lb1", "systemctl start nginx")
 	p.follow("The address keeps moving")
 

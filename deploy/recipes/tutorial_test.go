@@ -11,11 +11,29 @@ const serviceAddress = "10.0.0.100"
 
 const tutorialThirdVote = "6. Optional: add a third vote"
 
+// buildTutorialPair follows the first three steps, with the move to lb1 that only their text has.
+func (p *page) buildTutorialPair() {
+	p.t.Helper()
+	const move = "keepmesh failover VI_web --to lb1"
+	p.follow("1. Install", "2. Join the nodes")
+	for ; p.steps[0].Host != "client"; p.steps = p.steps[1:] {
+		p.perform(p.steps[0].Host, p.steps[0])
+	}
+	if !strings.Contains(p.text, "`"+move+"`") {
+		p.t.Fatalf("the tutorial does not name %q", move)
+	}
+	if p.server(serviceAddress, "") == "lb2" {
+		p.run("lb1", move)
+	}
+	p.follow("3. Push a configuration")
+}
+
 func TestTutorial(t *testing.T) {
 	p := newSite(t).withNodes("lb", 2).open("tutorial.md")
 	p.omit(tutorialThirdVote)
-	p.follow("1. Install", "2. Join the nodes", "3. Push a configuration", "4. Stop the service")
-	p.await("lb2", "keepmesh status", "lb1 (150)")
+	p.buildTutorialPair()
+	p.follow("4. Stop the service")
+	p.await("lb2", "keepmesh status", "lb1 (100)")
 	p.holds(serviceAddress, "lb2")
 	p.raisesNoAlert()
 	p.saturateNginx("lb2", serviceAddress+":80")
