@@ -140,7 +140,7 @@ func TestReaderIsAskedBeforeALoss(t *testing.T) {
 		t.Fatal("the tutorial's address lacks its check or its fencing")
 	}
 	push("/^ *chk_web/d", lossOfCheck)
-	push("/fencing_policy/d; s/VI_web/VI_renamed/", lossOfFencing)
+	push("s/nopreempt/&\\n    fencing_policy availability/; s/VI_web/VI_renamed/", lossOfFencing)
 	if s.isChecked() || s.isFenced() {
 		t.Error("the address still has its check or its fencing")
 	}
