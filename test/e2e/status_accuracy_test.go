@@ -493,7 +493,7 @@ func TestPlainHolderThatIsCutOffSaysSo(t *testing.T) {
 // probes.
 func TestHolderWithoutARPSaysSo(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast})
 	f.startAll()
 	m := f.node(1)
 	f.holds(fleetVIP, m.Name())
