@@ -88,8 +88,7 @@ func (m *Member) awaitLossOfVote() {
 	}
 }
 
-// successorTime is how long a leader's successor may take to drop it. Releases before capability 13 do not
-// say whether they have.
+// successorTime is how long a leader's successor usually takes to drop it. The others are asked after that.
 const successorTime = time.Second
 
 func (m *Member) hasLostVote(waited time.Duration) bool {

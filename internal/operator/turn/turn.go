@@ -56,6 +56,9 @@ const (
 	pollPerMember = 5 * time.Millisecond
 	// maxHiddenRemoval limits the wait for a removal without a flag, because Raft may lack the majority for it.
 	maxHiddenRemoval = 3 * time.Second
+	// confirmationTime lets a removed node ask whether it has lost its vote. A leave may end the cluster, and
+	// then nobody would reply.
+	confirmationTime = 2 * time.Second
 )
 
 func (s *Service) peerRoutes(mux *http.ServeMux) {
@@ -72,8 +75,10 @@ func (s *Service) take(ctx context.Context, want client.TurnRequest, notify func
 	for lastSeen := began; ctx.Err() == nil; {
 		now := s.read(ctx, c.flag.ID)
 		hasTurn := s.observe(c, now.flags) && ctx.Err() == nil // a canceled reading finds no flags
+		followsRemoval := want.Command == client.TurnOfLeave && (awaited.Command == client.TurnOfLeave || awaited.Command == client.TurnOfRemove)
 		switch {
 		case hasTurn && now.hidesRemoval && time.Since(lastSeen) < maxHiddenRemoval:
+		case hasTurn && followsRemoval && time.Since(lastSeen) < confirmationTime:
 		case hasTurn:
 			return release, nil
 		case len(now.flags) == 0:

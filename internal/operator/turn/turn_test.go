@@ -239,6 +239,23 @@ func TestWaitForARemovalWithoutAFlag(t *testing.T) {
 	}
 }
 
+// The last member's leave ends the cluster, which a node that has just been removed still has to ask.
+func TestLeaveLetsARemovedNodeConfirmItsRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newNetwork(2)
+		w.nodes[0].occupy(t, "3s")
+		began := time.Now()
+		release, err := w.nodes[1].take(t.Context(), client.TurnRequest{Command: client.TurnOfLeave}, func(string) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		release()
+		if took := time.Since(began); took < 3*time.Second+confirmationTime-2*minPoll {
+			t.Errorf("it got the turn after %s", took)
+		}
+	})
+}
+
 func TestCanceledCommandDoesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newNetwork(2)
