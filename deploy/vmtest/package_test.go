@@ -350,7 +350,8 @@ func purged(p *packaged) {
 	p.held()
 	for file, want := range map[string]bool{confFile: true, "/etc/keepmesh": false, "/var/lib/keepmesh": false, unitDir + "/multi-user.target.wants/keepmesh.service": false} {
 		if _, err := os.Lstat(file); (err == nil) != want {
-			p.t.Errorf("%s exists: %t, want %t", file, err == nil, want)
+			left, _ := os.ReadDir(file)
+			p.t.Errorf("%s exists: %t, want %t; it has %v", file, err == nil, want, left)
 		}
 	}
 }

@@ -183,6 +183,7 @@ func withoutCluster(in []Input) {
 // failCheck lets a weighted check fail on the nodes.
 func failCheck(nodes []status.Node) {
 	for n := range nodes {
+		nodes[n].Instances[0].Checks = []ipc.Check{{Tracker: "script:web"}}
 		nodes[n].Instances[0].Terms = []ipc.Term{{Tracker: "script:web", State: "down"}}
 	}
 }
@@ -236,9 +237,7 @@ var faults = []struct {
 	{"both backups are in FAULT", func(nodes []status.Node, _ []Input) {
 		nodes[1].Instances[0].State, nodes[2].Instances[0].State = "FAULT", "FAULT"
 	}, []string{"KeepmeshFault"}},
-	{"the holder's check fails", func(nodes []status.Node, _ []Input) {
-		nodes[0].Instances[0].Terms = []ipc.Term{{Tracker: "script:web", State: "down"}}
-	}, []string{"KeepmeshNotServed"}},
+	{"the holder's check fails", func(nodes []status.Node, _ []Input) { failCheck(nodes[:1]) }, []string{"KeepmeshNotServed"}},
 	{"a certificate expires while a backup is in FAULT", func(nodes []status.Node, _ []Input) {
 		nodes[2].Instances[0].State = "FAULT"
 		nodes[0].Alarms = []status.Alarm{{Severity: status.Warning, Kind: status.OfCertificate}}
