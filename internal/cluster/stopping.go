@@ -66,18 +66,24 @@ func waitWhile(ctx context.Context, condition func() bool) {
 
 func (m *Member) mayHaveVoteToHandOn() bool { return m.isDiscovering() || m.hasVoteToHandOn() }
 
-// isDiscovering reports whether the session has just started, and gossip has yet to find members that
+// isDiscovering reports whether the session has just started, and this node has yet to find members that
 // could take this node's vote.
 func (m *Member) isDiscovering() bool {
 	if time.Since(m.began) >= discoveryTime || consensus.Role(m.cfg.Role) == consensus.Observer {
 		return false
 	}
-	servers, peers := m.raft.Status().Servers, m.peers()
-	isUnknown := func(s consensus.Server) bool {
-		return !slices.ContainsFunc(peers, func(p consensus.Peer) bool { return p.UUID == s.UUID })
-	}
+	s := m.raft.Status()
 	size := cmp.Or(m.cfg.BootstrapExpect, minTolerantVoters) // another node may state a size
-	return len(servers) > size && slices.ContainsFunc(servers, isUnknown)
+	return len(s.Servers) > size && !knowsMembers(&s, m.peers())
+}
+
+// knowsMembers reports whether gossip has found all servers, and Raft has replayed the cluster's ID. That needs
+// a leader, and until then all members appear to belong to another cluster.
+func knowsMembers(s *consensus.Status, peers []consensus.Peer) bool {
+	isUnknown := func(server consensus.Server) bool {
+		return !slices.ContainsFunc(peers, func(p consensus.Peer) bool { return p.UUID == server.UUID })
+	}
+	return s.ClusterID != "" && !slices.ContainsFunc(s.Servers, isUnknown)
 }
 
 // hasVoteToHandOn reports whether the members that gossip has found can take this node's vote.

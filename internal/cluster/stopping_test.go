@@ -68,3 +68,16 @@ func TestStopWithoutALeaderEndsWithAWarning(t *testing.T) {
 		t.Errorf("the stop took %s: %s", took, logged)
 	}
 }
+
+// After a restart, gossip finds all members some time before the leader is heard.
+func TestStopAwaitsTheReplayOfTheLog(t *testing.T) {
+	s := consensus.Status{Servers: []consensus.Server{{UUID: "1"}, {UUID: "2"}}}
+	peers := []consensus.Peer{{UUID: "1"}, {UUID: "2"}}
+	if knowsMembers(&s, peers) {
+		t.Error("the members are known without the cluster's ID")
+	}
+	s.ClusterID = "c"
+	if !knowsMembers(&s, peers) || knowsMembers(&s, peers[:1]) {
+		t.Error("with the ID, the result does not follow gossip")
+	}
+}
