@@ -136,3 +136,17 @@ func TestDiffOfLongLists(t *testing.T) {
 		t.Errorf("the comparison took %v", took)
 	}
 }
+
+func TestBundleHasAnAbsoluteIncludeOfARelativeFile(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	for name, text := range map[string]string{"main.conf": "include " + dir + "/*.inc\n", "a.inc": "vrrp_script a {\nscript /bin/true\n}\n"} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fromFiles, _ := Load(File("main.conf"), Options{})
+	if fromBundle, problems := Load(fromFiles.Bundle, Options{}); len(fromFiles.Scripts) != 1 || len(fromBundle.Scripts) != 1 {
+		t.Errorf("the files have %d scripts, and their bundle %d: %v", len(fromFiles.Scripts), len(fromBundle.Scripts), problems)
+	}
+}

@@ -194,8 +194,11 @@ func (r *reader) chain(p Pos) []Pos {
 // finishBundle makes the paths of the read files relative to the main file.
 func (r *reader) finishBundle(main string) Bundle {
 	b := Bundle{Name: path.Base(main), Dir: r.src.dirOf(main)}
-	dir := path.Dir(main)
 	for _, f := range r.bundle.Files {
+		dir := path.Dir(main)
+		if path.IsAbs(f.Path) && !path.IsAbs(dir) { // Bundle.spellings looks for the relative form
+			dir = b.Dir
+		}
 		if rel, err := filepath.Rel(dir, f.Path); err == nil && filepath.IsLocal(rel) {
 			f.Path = filepath.ToSlash(rel)
 		}
