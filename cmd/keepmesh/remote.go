@@ -155,7 +155,11 @@ func urlOf(cmd *cobra.Command, args []string) (url, origin string, err error) {
 		return url, "--url", nil
 	}
 	if !flags.Changed("run-dir") && !worksOffline(cmd, args) {
-		url = os.Getenv(urlVariable)
+		var isSet bool
+		url, isSet = os.LookupEnv(urlVariable)
+		if isSet && url == "" && os.Getenv(tokenVariable) != "" { // the runner may be a node of another cluster
+			return "", "", fmt.Errorf("%s is set, but %s is empty; give it a value, or unset both", tokenVariable, urlVariable)
+		}
 	}
 	if url == "" && (flags.Changed("token-file") || flags.Changed("ca-file")) {
 		return "", "", errors.New("--token-file and --ca-file need a URL; add --url, or set " + urlVariable)

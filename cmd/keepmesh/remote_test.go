@@ -135,6 +135,11 @@ func TestCommandsWithAURL(t *testing.T) {
 		}
 	}
 	t.Setenv(urlVariable, "")
+	t.Setenv(tokenVariable, "secret")
+	if out, failed := runCommandLine("status"); !failed || !strings.Contains(out, "KEEPMESH_URL is empty") {
+		t.Errorf("a job without its URL: %s", out)
+	}
+	t.Setenv(tokenVariable, "")
 	if out, _ := runCommandLine("maintenance on --token-file right.token"); !strings.Contains(out, "need a URL") {
 		t.Errorf("a token without a URL: %s", out)
 	}

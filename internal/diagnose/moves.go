@@ -80,12 +80,16 @@ func halvesOf(s *status.Status, record *history.Record, instances []*status.Inst
 			byLocal[local{p.Node, cmp.Or(p.LocalName, i.Name)}] = n
 		}
 	}
+	renamed := renamings(s, record)
 	halves, others = make([][]*history.Half, len(instances)), map[string][]*history.Half{}
 	for _, h := range record.Halves {
 		for _, name := range h.Instances {
 			n, isFound := byLocal[local{h.Node, name}]
 			if !isFound {
 				n, isFound = byName[name] // the node is gone
+			}
+			if !isFound {
+				n, isFound = byName[renamed[name]]
 			}
 			switch {
 			case isFound && n != unselected:
@@ -96,6 +100,28 @@ func halvesOf(s *status.Status, record *history.Record, instances []*status.Inst
 		}
 	}
 	return halves, others
+}
+
+// renamings returns the last name of each instance that has been renamed, unless its old name is in use again.
+func renamings(s *status.Status, record *history.Record) map[string]string {
+	next := map[string]string{}
+	for _, h := range record.Halves {
+		if h.NewName != "" {
+			for _, name := range h.Instances {
+				next[name] = h.NewName
+			}
+		}
+	}
+	for i := range xslices.Refs(s.Instances) {
+		delete(next, i.Name)
+	}
+	last := maps.Clone(next)
+	for name := range last {
+		for steps := 0; next[last[name]] != "" && steps < len(next); steps++ { // names may form a circle
+			last[name] = next[last[name]]
+		}
+	}
+	return last
 }
 
 // presentHolder returns the only holder of an instance, if the status is sure of it.

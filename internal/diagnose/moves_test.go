@@ -52,6 +52,21 @@ func TestMovesAreSelected(t *testing.T) {
 	}
 }
 
+func TestMovesOfAnAddressOutlastARename(t *testing.T) {
+	in, record := afterRecovery()
+	s := Assemble(in)
+	name := s.Instances[0].Name
+	record.Halves[0].Instances, record.Halves[1].Instances = []string{"old"}, []string{"old"}
+	record.Halves = append(record.Halves,
+		&history.Half{Node: "lb2", At: now, Instances: []string{"old"}, From: ipc.Master, To: ipc.Deleted, Reason: reasoncode.ReplacedOnReload, NewName: name},
+		&history.Half{Node: "lb2", At: now, Instances: []string{name}, From: ipc.Init, To: ipc.Master, Reason: reasoncode.ReplacedOnReload})
+	for _, what := range []string{s.Instances[0].VIPs[0], "old"} {
+		if got, _ := Moves(&s, record, what, time.Time{}, time.Time{}); len(got.Moves) != 1 || got.Moves[0].To != "lb2" {
+			t.Errorf("%s: got %+v", what, got)
+		}
+	}
+}
+
 func TestFlappingIsOneAlarmOfTheCluster(t *testing.T) {
 	in, _ := afterRecovery()
 	in.Self.Alarms = []status.Alarm{status.NewAlarm(status.OfFlapping, "VI_1 is flapping (exit 1)")}

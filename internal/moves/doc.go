@@ -12,5 +12,6 @@
 // other members announce by gossip, which needs no quorum.
 //
 // A node that dies within about half a second of a transition takes that half with it, until it returns.
-// Package history then infers the holder from the successor's half.
+// Package history then infers the holder from the successor's half. A router outside the cluster records no
+// half. If it replaces a member that has crashed, that move appears only with the next one, and with its time.
 package moves

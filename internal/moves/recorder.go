@@ -47,6 +47,9 @@ func fromEvent(e *events.Event) (t transition, ok bool) {
 	if e.Peer.IsValid() {
 		t.Peer = cmp.Or(e.PeerName, e.Peer.String())
 	}
+	if t.IsTakeover() && t.From == ipc.Init && strings.HasPrefix(t.Text, "renamed from ") { // capability 15 has no code for it
+		t.Reason = reasoncode.ReplacedOnReload
+	}
 	if t.IsTakeover() && e.Reason == reasoncode.AdvertTimeout && e.Peer.IsValid() {
 		t.SignMS = new(e.SilenceMS)
 	}
@@ -61,7 +64,8 @@ type recorder struct {
 
 // instanceState is what the recorder remembers about an instance between transitions.
 type instanceState struct {
-	lowered  ipc.Cause // the tracker that has lowered the holder's priority, until the next change
+	lowered  ipc.Cause // the tracker that has lowered the holder's priority, until that rises again
+	priority int       // after the last change
 	silenced time.Time // since when the gate has silenced the holder; zero if it has not
 	changed  time.Time // the last transition
 	released time.Time
@@ -80,10 +84,13 @@ func (r *recorder) instance(name string) *instanceState {
 // priorityChanged remembers a weighted tracker, because the release that follows does not name it.
 func (r *recorder) priorityChanged(s *ipc.State) {
 	i := r.instance(s.Name)
-	i.lowered = ipc.Cause{}
-	if s.To == ipc.MasterPriority && s.Cause.Code == reasoncode.TrackerFailed {
+	switch {
+	case s.To == ipc.MasterPriority && s.Cause.Code == reasoncode.TrackerFailed:
 		i.lowered = s.Cause
+	case s.Priority > i.priority: // the failure may also end a priority override, which lowers it further
+		i.lowered = ipc.Cause{}
 	}
+	i.priority = s.Priority
 }
 
 // event takes any event but a state change.
@@ -132,8 +139,14 @@ func (t *transition) describeRelease(s *ipc.State, i *instanceState) {
 	if s.Cause.Code == reasoncode.HigherPriority && i.lowered.Tracker != "" {
 		t.Tracker, t.Text = i.lowered.Tracker, i.lowered.Detail+"; "+t.Text
 	}
-	if s.Successor != (ipc.Successor{}) {
+	switch {
+	case s.Successor != (ipc.Successor{}):
 		t.Reason = reasoncode.ReplacedOnReload // the addresses stay on this node
+		if s.Successor.Kind == ipc.Instance {
+			t.NewName = s.Successor.Name
+		}
+	case s.Deleted && t.Text == "":
+		t.Reason, t.Text = reasoncode.Removed, "removed from the configuration"
 	}
 	if !i.silenced.IsZero() {
 		t.SignMS = new(max(s.At.Sub(i.silenced).Milliseconds(), 0))
@@ -191,11 +204,12 @@ type batchKey struct {
 	from, to            ipc.RouterState
 	reason              reasoncode.Code
 	peer, tracker, text string
+	newName             string
 	hasSign             bool
 }
 
 func (t *transition) key() batchKey {
-	k := batchKey{t.From, t.To, t.Reason, t.Peer, t.Tracker, t.Text, t.SignMS != nil}
+	k := batchKey{t.From, t.To, t.Reason, t.Peer, t.Tracker, t.Text, t.NewName, t.SignMS != nil}
 	if t.Reason == reasoncode.AdvertTimeout {
 		k.text = "" // it differs only in milliseconds
 	}

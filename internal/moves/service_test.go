@@ -110,10 +110,24 @@ func TestReleaseNamesAWeightedCheckAndNoOutput(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		n := start(t, "lb1", t.TempDir(), events.NewLog())
 		lowered := ipc.Cause{Code: reasoncode.TrackerFailed, Tracker: "script:slow", Detail: "script:slow is down" + scriptoutput.Quote("password")}
-		n.change(ipc.State{To: ipc.MasterPriority, NewPriority: true, Cause: lowered}, "A")
+		n.change(ipc.State{To: ipc.MasterPriority, NewPriority: true, Priority: 92, Cause: lowered}, "A")
+		n.change(ipc.State{To: ipc.MasterPriority, NewPriority: true, Priority: 90}, "A") // the failure has ended an override
 		n.change(ipc.State{From: ipc.Master, To: ipc.Backup, Cause: ipc.Cause{Code: reasoncode.HigherPriority}, Reason: "lb2 has priority 100"}, "A")
 		if h := n.halves(t)[0]; h.Tracker != "script:slow" || h.Text != "script:slow is down; lb2 has priority 100" {
 			t.Errorf("got %+v", h)
+		}
+	})
+}
+
+func TestReloadsAreNamed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := start(t, "lb1", t.TempDir(), events.NewLog())
+		n.change(ipc.State{From: ipc.Master, To: ipc.Deleted, Deleted: true, Successor: ipc.Successor{Kind: ipc.Instance, Name: "B"}}, "A")
+		n.change(ipc.State{From: ipc.Init, To: ipc.Master, Reason: "renamed from A"}, "B")
+		n.change(ipc.State{From: ipc.Master, To: ipc.Deleted, Deleted: true}, "B")
+		got := n.halves(t)
+		if got[0].NewName != "B" || got[1].Reason != reasoncode.ReplacedOnReload || got[2].Text != "removed from the configuration" {
+			t.Errorf("got %+v, %+v and %+v", got[0], got[1], got[2])
 		}
 	})
 }

@@ -41,6 +41,8 @@ type Half struct {
 	Text   string          `json:"text"` // never has a script's output
 	// Tracker is the failed tracker behind a release, also if it has only lowered the priority.
 	Tracker string `json:"tracker,omitempty"`
+	// NewName is the instance that a reload has given the addresses of a release.
+	NewName string `json:"new_name,omitempty"`
 	// Peer is the previous holder of a takeover, or the router to which a release has yielded: a
 	// member's name, or an address. It is empty if that is unknown.
 	Peer string `json:"peer,omitempty"`

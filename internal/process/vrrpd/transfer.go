@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/settings"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
+	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
@@ -202,6 +203,7 @@ func (p *process) reportRenamed(list []renaming) {
 	for _, r := range list { // two instances may have swapped their names
 		s := state(r.of, r.of.cfg.Name, ipc.Init, ipc.Master)
 		s.Reason = "renamed from " + r.previous
+		s.Cause.Code = reasoncode.ReplacedOnReload
 		p.states.setLeaseEnd(r.of, r.of.leased)
 		p.sendState(s)
 	}
