@@ -33,7 +33,7 @@ func TestTutorial(t *testing.T) {
 	p.omit(tutorialThirdVote)
 	p.buildTutorialPair()
 	p.follow("4. Stop the service")
-	p.await("lb2", "keepmesh status", "lb1 (100)")
+	p.await("lb2", `keepmesh status | grep -E "lb1 \(10[01]\)"`, "lb1") // the move of step 3 has raised it
 	p.holds(serviceAddress, "lb2")
 	p.raisesNoAlert()
 	p.saturateNginx("lb2", serviceAddress+":80")
