@@ -195,6 +195,9 @@ func pageShowsWholeNames(b *browser) {
 			b.has("[document.documentElement, $('held').closest('section')].every(e => e.scrollWidth <= e.clientWidth)", "true")
 		}
 	}
+	for _, width := range []int{390, 1280, 1920} {
+		b.picture(fmt.Sprint("thirty-", width), width, 1100, "light")
+	}
 }
 
 func pageFindsEveryAddress(b *browser) {
