@@ -12,7 +12,7 @@ import (
 // network has neither multicast nor protocol 112, which preflight accepts.
 func TestBothNodesAcceptTrafficDuringAPlannedMove(t *testing.T) {
 	t.Parallel()
-	c := newCloudFleet(t, fleetOptions{advert: fast, conf: clouded("")})
+	c := newCloudFleet(t, fleetOptions{unfenced: true, advert: fast, conf: clouded("")})
 	c.run(c.Switch(), "nft", "table bridge cloud { chain c { type filter hook forward priority 0; ip protocol 112 drop; ip daddr 224.0.0.0/4 drop; }; }")
 	for _, m := range c.nodes {
 		c.start(m)

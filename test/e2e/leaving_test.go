@@ -110,7 +110,7 @@ func TestWaysOut(t *testing.T) {
 				}
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
-					f := newFleet(t, fleetOptions{})
+					f := newFleet(t, fleetOptions{unfenced: true}) // only without leases can an outsider compete
 					f.startAll()
 					f.pushed(f.node(2), pushText(setting, second+"/24"), "--now")
 					f.holds(second, "n1")
