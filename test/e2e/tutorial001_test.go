@@ -137,7 +137,9 @@ func TestTwoMastersCrossed(t *testing.T) {
 	var begun []string
 	w.eventually("the first notifications", func() bool {
 		begun = w.noted(a)
-		return len(begun) == 3 || len(begun) == 5
+		// A MASTER script is skipped if its state has already ended; see internal/notify/DESIGN.md.
+		hasSkippedMaster := slices.Equal(begun, []string{"backup", "backup", "master", "backup"})
+		return len(begun) == 3 || len(begun) == 5 || hasSkippedMaster
 	}, func() string { return fmt.Sprint(begun) })
 	list, err := a.Addresses("ens34")
 	if err != nil {
