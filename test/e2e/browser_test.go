@@ -220,7 +220,7 @@ func (b *browser) picture(name string, width, height int, scheme string) {
 }
 
 // crowd stops the polling and shows a cluster of 10 nodes with 50 instances, one of which nobody
-// holds, and a virtual server.
+// holds, and a virtual server. Its lists of moves and events are full, whatever the lab has recorded.
 const crowd = `(() => {
 	request = () => new Promise(() => {});
 	freshness = () => "fresh";
@@ -235,9 +235,12 @@ const crowd = `(() => {
 	s.pools = [{name: "dns", nodes: [{node: "lb0", held: 5}, {node: "lb1", held: 4}]}];
 	s.virtual_servers = [{name: "10.9.0.100:80", state: "up", scheduler: "rr", live_weight: 1, quorum: 1, kernel: "ok", real_servers: [
 		{address: "10.9.0.2:80", alive: false, weight: 1, effective_weight: 0, since: s.as_of, checks: [{kind: "HTTP_GET", state: "down", reason: "status 503"}]}]}];
+	const past = s.instances.map((i, n) => ({instance: i.name, at: s.as_of, ms: Date.parse(s.as_of) - n * 1e4, node: names[n % 10], seq: n}));
 	const draw = render;
 	render = () => { // also overrides a reply that was already on its way
 		cluster = s;
+		recentMoves = past.map(x => ({...x, from: "lb10", to: x.node, cause: "script:chk_web is down: exit 1", vacant_max_ms: 3500}));
+		recentEvents = past.map(x => ({...x, to: "MASTER", text: "BACKUP -> MASTER: no answer from the holder"}));
 		timelines = new Map([["VI_38", [{key: "vacant", node: "", from: statusTime() - 3e5, to: statusTime()}]]]);
 		draw();
 	};
@@ -391,6 +394,8 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.eval("selected.instance = selected.node = ''")
 	b.eval(crowd)
 	b.picture("crowd", 1920, 2600, "light")
+	b.shows("#more-moves", "Show all 50")
+	b.shows("#more-events", "Show all 50")
 	b.satisfies("document.documentElement.scrollHeight <= 2600")
 	b.shows("#held tr:first-child", "VI_38nobody5 min: eth1 is down")
 	b.shows("#alarms", "VI_38. Try: keepmesh explain VI_38")
