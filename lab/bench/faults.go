@@ -78,7 +78,7 @@ func faults(ctx context.Context, b *bench, s setup) {
 	for _, t := range troubles {
 		b.part(t.name, func() {
 			for range b.times(1, 2, 5) {
-				atOnce([]string{keepalived, keepmesh, meshed}, func(name string) {
+				atOnce([]string{keepalived, keepmesh, unfenced, meshed}, func(name string) {
 					r := b.troubled(ctx, name, s, t, nil)
 					b.row(t.name+": two holders", s, name, "ms").add(float64(r.DualMS))
 					b.row(t.name+": client reaches nobody", s, name, "ms").add(unreached(r))

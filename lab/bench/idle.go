@@ -70,10 +70,10 @@ func panes(ctx context.Context, list []*subject, more int) {
 // calm is how long it takes to settle after a start or a takeover.
 const calm = 10 * time.Second
 
-// renewing measures the cost of short leases on otherwise idle nodes. Two clusters of three nodes,
-// with failover_speed vrrp and quick, run side by side in the same windows.
+// renewing measures the cost of leases on otherwise idle nodes. Clusters of three nodes run side by
+// side in the same windows: without leases, with the defaults, and with failover_speed quick.
 func renewing(ctx context.Context, b *bench, s setup) {
-	b.side(ctx, []string{speedVRRP, speedQuick}, s, []int{150, 100, 50}, func(all []*system) {
+	b.side(ctx, []string{unfenced, meshed, speedQuick}, s, []int{150, 100, 50}, func(all []*system) {
 		var list []*subject
 		for _, y := range all {
 			checkf(attempt(func() { y.renews(ctx) }), "%s", y.name)

@@ -40,6 +40,7 @@ func (b *bench) joined(ctx context.Context, s setup, nodes int, part func(*syste
 	b.with(ctx, meshed, s, priorities(nodes, 4), func(y *system) {
 		y.start(y.nodes...)
 		y.joined(ctx)
+		y.awaitDefaultFence(ctx)
 		part(y)
 	})
 }

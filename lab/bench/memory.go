@@ -7,11 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// memoryOfOne measures the memory of the holder of one instance, with and without a cluster.
+// memoryOfOne measures the memory of the holder of one instance, without a cluster, and in one
+// without and with leases.
 func memoryOfOne(ctx context.Context, b *bench, s setup) {
 	withoutHugePages(func() {
 		for range b.times(1, 3, 5) {
-			atOnce([]string{keepalived, keepmesh, meshed}, func(name string) {
+			atOnce([]string{keepalived, keepmesh, unfenced, meshed}, func(name string) {
 				b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) {
 					y.loadOnDemand(ctx, y.nodes[0])
 					y.settled(ctx)

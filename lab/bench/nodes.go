@@ -143,6 +143,8 @@ type status struct {
 	Quorum struct {
 		CommitIndex uint64 `json:"commit_index"`
 	}
+	Voters       []voter
+	DefaultFence struct{ State, Reason string } `json:"default_fence"`
 }
 
 type peer struct {

@@ -69,7 +69,7 @@ func outages(ctx context.Context, b *bench, s setup) {
 		if b.fault.MatchString(l.name) {
 			s.apart = l.apart
 			b.part(l.name, func() {
-				atOnce([]string{keepalived, tuned, speedVRRP, speedQuick}, func(name string) { b.failHolders(ctx, name, s, l) })
+				atOnce([]string{keepalived, tuned, meshed, speedQuick}, func(name string) { b.failHolders(ctx, name, s, l) })
 			})
 			b.progress("%s", l.name)
 		}
@@ -131,12 +131,11 @@ func (y *system) beside(ctx context.Context, name, addr string) *lab.Host {
 // whole waits until every node votes again and the holder has its shortest failover time.
 func (y *system) whole(ctx context.Context, holder *node) {
 	if y.speed() == "" {
+		y.awaitDefaultFence(ctx)
 		return
 	}
 	short, seen := time.Duration(0), "it has not reported itself as the holder"
-	// Frequent reports on 1,000 instances would use up the holder's real-time budget.
-	pause := max(200*time.Millisecond, time.Duration(y.setup.count())*15*time.Millisecond)
-	until(ctx, pause, func() (bool, string) {
+	until(ctx, y.statusPause(), func() (bool, string) {
 		s, err := holder.status(ctx)
 		if err == nil && len(s.Instances) > 0 && s.Instances[0].Owner == holder.host.Name() {
 			seen = fmt.Sprintf("%+v", s.Instances[0].Replaced)

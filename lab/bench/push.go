@@ -25,6 +25,7 @@ func pushNow(ctx context.Context, b *bench, s setup) {
 			y.env = []string{"KEEPMESH_IPVS=memory:" + ipvsChanges} // do not fill the machine's real table
 			y.start(y.nodes...)
 			y.joined(ctx)
+			y.awaitDefaultFence(ctx)
 			sleep(ctx, 20*time.Second) // all instances have taken their addresses by then
 			y.pushes(ctx, b.times(2, 5, 10))
 		})

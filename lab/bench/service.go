@@ -27,7 +27,7 @@ const (
 
 // serviceDies measures for how long a client is not served after the holder's web server dies.
 func serviceDies(ctx context.Context, b *bench, s setup) {
-	atOnce([]string{keepalived, tuned, meshed, speedVRRP, speedQuick}, func(name string) {
+	atOnce([]string{keepalived, tuned, unfenced, meshed, speedQuick}, func(name string) {
 		s := s
 		switch name {
 		case keepalived:

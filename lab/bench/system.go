@@ -18,7 +18,8 @@ import (
 const (
 	keepalived = "keepalived"
 	keepmesh   = "keepmesh"
-	meshed     = "keepmesh+mesh"
+	meshed     = "keepmesh+mesh" // its files name no policy and no speed, so three nodes fence
+	unfenced   = "keepmesh, availability"
 )
 
 // waitTimeout is the timeout for every wait. It is not part of any measurement.
@@ -272,6 +273,9 @@ func (y *system) launch(n *node) {
 		if v := y.speed(); v != "" {
 			more += " failover_speed " + v + "\n fencing {\n  policy quorum\n }\n"
 		}
+		if y.name == unfenced {
+			more += " fencing {\n  policy availability\n }\n"
+		}
 		conf := fmt.Sprintf("mesh {\n cluster_name bench\n node_name %s\n bind %s\n port 7946\n join { %s }\n bootstrap_expect %d\n data_dir /var/lib/keepmesh\n encrypt_key_file /etc/keepmesh/gossip.key\n%s}\n",
 			h.Name(), y.bind(n), strings.Join(join, " "), len(first), more)
 		check(h.WriteFile(lab.MeshConf, 0o600, []byte(conf)))
@@ -349,7 +353,7 @@ func (y *system) hearsMesh(ctx context.Context, n *node) {
 }
 
 // settled starts all nodes. The first runs alone until it holds the address, except under the
-// policy quorum, where a single node never does.
+// policy quorum, where a single node never does. A cluster that fences by default then does so.
 func (y *system) settled(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
@@ -360,6 +364,7 @@ func (y *system) settled(ctx context.Context) {
 	}
 	y.holds(ctx, y.nodes[0])
 	y.ready(ctx, y.nodes[1:]...)
+	y.awaitDefaultFence(ctx)
 }
 
 // holds starts nodes, waits until the first of them advertises every instance, and returns when it

@@ -102,6 +102,7 @@ func (y *system) successor(ctx context.Context, of *node, since time.Duration) (
 // loseHolder powers the holder's host off, measures the takeover, and brings the host back as a
 // backup.
 func (y *system) loseHolder(ctx context.Context) {
+	y.awaitDefaultFence(ctx)
 	old := y.anyPhase(ctx)
 	end := watch()
 	killed := lab.Now()
@@ -131,6 +132,7 @@ func term(ctx context.Context, b *bench, s setup) {
 }
 
 func (y *system) terminate(ctx context.Context) {
+	y.awaitDefaultFence(ctx)
 	old := y.anyPhase(ctx)
 	end := watch()
 	asked, ended := old.terminate(ctx)

@@ -137,8 +137,9 @@ func (n *node) push(ctx context.Context) {
 
 // status is the part of a daemon's status that the comparison needs.
 type status struct {
-	Quorum    struct{ Have bool }
-	Instances []struct {
+	Quorum       struct{ Have bool }
+	DefaultFence struct{ State, Reason string } `json:"default_fence"`
+	Instances    []struct {
 		Replaced struct {
 			WithinMS int64  `json:"within_ms"`
 			Why      string `json:"why"`
@@ -146,9 +147,19 @@ type status struct {
 	}
 }
 
-func (n *node) status(ctx context.Context) (s status, err error) {
+// checkFenced returns an error unless the cluster has fenced itself by default.
+func (s status) checkFenced() error {
+	if s.DefaultFence.State != "active" {
+		return fmt.Errorf("the default fence is not active: %+v", s.DefaultFence)
+	}
+	return nil
+}
+
+func (n *node) status(ctx context.Context) (status, error) { return statusOf(ctx, n.host) }
+
+func statusOf(ctx context.Context, h *lab.Host) (s status, err error) {
 	err = script.Attempt(func() {
-		socket := filepath.Join(script.Must(n.host.Outside(lab.RunDir)), "api.sock")
+		socket := filepath.Join(script.Must(h.Outside(lab.RunDir)), "api.sock")
 		t := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}}
@@ -164,6 +175,9 @@ func (n *node) failoverTime(ctx context.Context) (time.Duration, error) {
 	report, err := n.status(ctx)
 	if err != nil || len(report.Instances) != 1 {
 		return 0, errors.Join(fmt.Errorf("%s does not report its instance", n.name), err)
+	}
+	if err := report.checkFenced(); err != nil && n.site.layout.system == Witnessed {
+		return 0, err
 	}
 	replaced := report.Instances[0].Replaced
 	if replaced.WithinMS == 0 || replaced.Why != "" {

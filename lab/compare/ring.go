@@ -99,6 +99,9 @@ func (r *ring) awaitRest() {
 	if r.file.meshConf(r.routers[0].machine) != "" {
 		r.command(r.routers[0], "status", "--wait", "1m")
 	}
+	if r.file.system == Fenced {
+		script.Check(script.Must(statusOf(r.ctx, r.routers[0].host)).checkFenced())
+	}
 	<-announced
 }
 

@@ -50,8 +50,8 @@ func (f ringFile) text() string {
 		for rank := range f.hosts {
 			fmt.Fprintf(&text, "@%s priority %d\n", ringMachine((index+rank)%f.hosts).name, 150-20*rank)
 		}
-		if f.system == Fenced {
-			text.WriteString("    fencing_policy quorum\n")
+		if f.system == Clustered {
+			text.WriteString("    fencing_policy availability\n")
 		}
 		if f.transport == Unicast {
 			f.writePeers(&text)

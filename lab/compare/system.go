@@ -13,12 +13,12 @@ type System string
 const (
 	Keepalived System = "keepalived" // default timers; in a pair with nopreempt, and a check every 2 s with fall 2
 	Pair       System = "pair"       // the README's two nodes
-	Witnessed  System = "witness"    // that pair with a witness, under fencing_policy quorum
+	Witnessed  System = "witness"    // that pair with a witness, which makes it fence by default
 
 	// These run the files of a ring.
 	Plain     System = "plain"   // keepmesh without a cluster
-	Clustered System = "cluster" // all hosts are voters
-	Fenced    System = "fenced"  // that cluster under fencing_policy quorum
+	Clustered System = "cluster" // all hosts are voters, under fencing_policy availability
+	Fenced    System = "fenced"  // that cluster with its defaults
 )
 
 // Systems returns the systems of a pair, with the reference first.
@@ -90,10 +90,7 @@ func (y System) conf(iface string) string {
 		return fmt.Sprintf(confTemplate, "    script "+checkScript+"\n    interval 2\n", iface, "", notifyScript)
 	}
 	const check = "    url tcp://127.0.0.1:80\n    interval 0.2\n    timeout 3\n"
-	own := "    failover_speed quick\n    end_connections\n"
-	if y == Witnessed {
-		own += "    fencing_policy quorum\n"
-	}
+	const own = "    failover_speed quick\n    end_connections\n"
 	return fmt.Sprintf(confTemplate, check, iface, own, notifyScript)
 }
 
