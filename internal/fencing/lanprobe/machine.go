@@ -36,7 +36,7 @@ type Link struct {
 }
 
 func (l Link) contains(a netip.Addr) bool {
-	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Masked().Contains(a) })
+	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // Member is another node of the mesh that has instances. The caller keeps it current.
