@@ -71,9 +71,9 @@ func panes(ctx context.Context, list []*subject, more int) {
 const calm = 10 * time.Second
 
 // renewing measures the cost of leases on otherwise idle nodes. Clusters of three nodes run side by
-// side in the same windows: without leases, with the defaults, and with failover_speed quick.
+// side in the same windows: without leases, with the defaults, and with failover_speed vrrp and quick.
 func renewing(ctx context.Context, b *bench, s setup) {
-	b.side(ctx, []string{unfenced, meshed, speedQuick}, s, []int{150, 100, 50}, func(all []*system) {
+	b.side(ctx, []string{unfenced, meshed, speedVRRP, speedQuick}, s, []int{150, 100, 50}, func(all []*system) {
 		var list []*subject
 		for _, y := range all {
 			checkf(attempt(func() { y.renews(ctx) }), "%s", y.name)

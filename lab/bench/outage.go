@@ -69,7 +69,7 @@ func outages(ctx context.Context, b *bench, s setup) {
 		if b.fault.MatchString(l.name) {
 			s.apart = l.apart
 			b.part(l.name, func() {
-				atOnce([]string{keepalived, tuned, meshed, speedQuick}, func(name string) { b.failHolders(ctx, name, s, l) })
+				atOnce([]string{keepalived, tuned, meshed, speedVRRP, speedQuick}, func(name string) { b.failHolders(ctx, name, s, l) })
 			})
 			b.progress("%s", l.name)
 		}
