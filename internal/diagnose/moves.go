@@ -132,11 +132,12 @@ func presentHolder(s *status.Status, i *status.Instance) history.Present {
 	return history.Present{Node: cmp.Or(i.Owner, i.Master), Since: i.OwnerSince, AsOf: s.AsOf, Reachable: reachableNodes(s, i)}
 }
 
-// reachableNodes returns the queried node, and the others with the instance that have replied.
+// reachableNodes returns the queried node, and the others with the instance that have replied or are
+// only slow to.
 func reachableNodes(s *status.Status, i *status.Instance) []string {
 	nodes := []string{s.Node}
 	for p := range xslices.Refs(i.Peers) {
-		if p.Live {
+		if p.Live || p.Late {
 			nodes = append(nodes, p.Node)
 		}
 	}

@@ -81,3 +81,24 @@ func TestFlappingIsOneAlarmOfTheCluster(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// lb1 took over while lb2 was cut off, and lb2 never stopped holding.
+// lb1's release has not been copied yet.
+func TestSlowReplyDoesNotEraseAHolding(t *testing.T) {
+	in, record := afterRecovery()
+	in.Self.Instances[0].Since = now.Add(-time.Hour)
+	in.Others[0].Live, in.Others[0].Late = false, true
+	s := Assemble(in)
+	names := []string{s.Instances[0].Name}
+	record.Halves = []*history.Half{
+		{Node: "lb1", At: now.Add(-time.Minute), Instances: names, From: ipc.Backup, To: ipc.Master, Reason: reasoncode.HolderUnreachable, Peer: "lb2"},
+	}
+	if got, _ := Moves(&s, record, "", time.Time{}, time.Time{}); len(got.Moves) != 1 {
+		t.Errorf("while lb1 is only slow: got %+v", got.Moves)
+	}
+	in.Others[0].Late = false
+	s = Assemble(in)
+	if got, _ := Moves(&s, record, "", time.Time{}, time.Time{}); len(got.Moves) != 2 {
+		t.Errorf("after lb1 has vanished: got %+v", got.Moves)
+	}
+}

@@ -22,7 +22,7 @@ type Present struct {
 	Node  string
 	Since time.Time // zero if unknown
 	AsOf  time.Time
-	// Reachable has the nodes with the instance that have replied. The record has all their halves.
+	// Reachable has the nodes with the instance that have not vanished. Their halves will reach the record.
 	Reachable []string
 }
 
