@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -276,6 +277,9 @@ vrrp_script chk_web {
 }
 `
 
+// deadHolderCause matches the causes of a takeover from a fenced holder that has lost power.
+var deadHolderCause = regexp.MustCompile(`no answer from the holder|n1 stopped responding, and its lease has expired`)
+
 // An operator uses the page through several incidents: with the mouse, by keyboard, on a phone and
 // in the dark theme.
 func TestPageIsUsedDuringAFault(t *testing.T) {
@@ -347,11 +351,17 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows("#alarms", "Check whether n1 is cut off from the network, powered off")
 	b.shows("#h-alarms.warn", "Served without a spare: n1 is")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
-	b.shows("#events", "BACKUP -> MASTER: no answer")
+	// The race between n1's lease and n2's timer decides the cause. The page must show the one that n2 has logged.
+	var cause string
+	f.eventually("n2 to log why it has replaced n1", func() bool {
+		cause = deadHolderCause.FindString(f.node(2).proc.Output())
+		return cause != ""
+	}, f.node(2).proc.Output)
+	b.shows("#events", "BACKUP -> MASTER: "+cause)
 	b.satisfies("[...$('events').querySelectorAll('time')].map(x => Date.parse(x.title)).every((at, n, all) => !n || at <= all[n - 1])")
 	b.satisfies("$('range').value < 1") // the cluster is minutes old
-	b.search("no answer")
-	b.shows("#events", "BACKUP -> MASTER: no answer from the holder")
+	b.search(cause)
+	b.shows("#events", "BACKUP -> MASTER: "+cause)
 	b.search("")
 	b.shows("#members tr:first-child td:last-child", " ago")
 	b.shows("#hears", "n2n3 hearsyes")
@@ -362,7 +372,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	// Only n1 has recorded its time as the holder before the outage.
 	b.satisfies("timelines.get('VI_1').some(x => x.node == 'n1' && x.from < firstHeld.to && x.to > firstHeld.from)")
 	b.click(".bar button:last-child")
-	b.shows(".stretch", "no answer from the holder")
+	b.shows(".stretch", cause)
 	f.eventually("the keyboard to select an earlier stretch", func() bool { // a refresh may take the focus
 		b.eval("document.querySelector('.bar button:last-child').focus()")
 		b.press("ArrowLeft", 37)
