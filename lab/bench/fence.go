@@ -14,9 +14,11 @@ const fencingVotes = 3
 type voter struct{ Voting bool }
 
 // awaitDefaultFence waits until a cluster that names no policy has fenced itself, and all its voters
-// grant leases. Other systems have nothing to wait for.
+// grant leases. Other systems have nothing to wait for, and neither has a cluster whose votes depend
+// on a separate network.
 func (y *system) awaitDefaultFence(ctx context.Context) {
-	if y.name != meshed || len(y.nodes) < fencingVotes {
+	fencesItself := y.name == meshed && len(y.nodes) >= fencingVotes && !y.setup.apart
+	if !fencesItself {
 		return
 	}
 	for _, n := range y.nodes {
