@@ -39,7 +39,7 @@ function last_message(test,    text) {
 function record_messages(test,    lines, count, n, kept, total) {
 	count = split(output[test], lines, "\n")
 	for (n = 1; n <= count; n++) {
-		if (lines[n] !~ /^ *[^ ]+\.go:[0-9]+: / || lines[n] ~ /: output of [^ ]+: |, which ends with$/) continue
+		if (lines[n] !~ /^ *[^ ]+\.go:[0-9]+: / || lines[n] ~ /: (output of [^ ]+|the adverts of this lab): /) continue
 		sub(/^ */, "", lines[n])
 		gsub(/\t/, " ", lines[n])
 		kept[++total] = substr(lines[n], 1, 400)

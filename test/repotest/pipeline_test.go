@@ -83,6 +83,11 @@ func TestPipelineReportsEveryOutcome(t *testing.T) {
 				"    x_test.go:1: two holders\n--- PASS: TestC (1s)\n--- FAIL: TestB (1s)\n")},
 			false, `Failed:\n  test/e2e TestB\n +x_test.go:1: two holders\n`,
 		},
+		"a timeout with a long excerpt stays, and a host's log does not": {
+			[]string{passing, verbose("test/e2e", "=== RUN   TestB\n    x_test.go:1: timed out; last seen: a.log, which ends with\n        text\n"+
+				"    x_test.go:2: output of n1: b.log, which ends with\n        text\n--- FAIL: TestB (1s)\n")},
+			false, `Failed:\n  test/e2e TestB\n +x_test.go:1: timed out.*\n1 passed`,
+		},
 		"the first tier repeats nothing": {
 			[]string{passing, verbose("test/e2e", outcome("FAIL", "TestC", "late", "stall 300 ms")), passing},
 			false, `Failed:\n  test/e2e TestC\n`,
