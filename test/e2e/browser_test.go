@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -277,9 +276,6 @@ vrrp_script chk_web {
 }
 `
 
-// deadHolderCause matches the causes of a takeover from a fenced holder that has lost power.
-var deadHolderCause = regexp.MustCompile(`no answer from the holder|n1 stopped responding, and its lease has expired`)
-
 // An operator uses the page through several incidents: with the mouse, by keyboard, on a phone and
 // in the dark theme.
 func TestPageIsUsedDuringAFault(t *testing.T) {
@@ -346,17 +342,15 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows(".bar button:last-child", "n1")
 	b.satisfies("(window.firstHeld = timelines.get('VI_1').find(x => x.node == 'n1')) != null")
 
+	since := len(f.history(f.node(2)))
 	f.powerOff(first)
 	b.shows("#held .good", "n2")
 	b.shows("#alarms", "Check whether n1 is cut off from the network, powered off")
 	b.shows("#h-alarms.warn", "Served without a spare: n1 is")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
-	// The race between n1's lease and n2's timer decides the cause. The page must show the one that n2 has logged.
-	var cause string
-	f.eventually("n2 to log why it has replaced n1", func() bool {
-		cause = deadHolderCause.FindString(f.node(2).proc.Output())
-		return cause != ""
-	}, f.node(2).proc.Output)
+	// The page must show the cause that n2 has recorded, with n1's name for its address.
+	rule := f.tookOver(f.node(2), since, fleetName, leaseRule, queryRule, timerRule)
+	cause := strings.Replace(rule, "10.7.0.1", "n1", 1)
 	b.shows("#events", "BACKUP -> MASTER: "+cause)
 	b.satisfies("[...$('events').querySelectorAll('time')].map(x => Date.parse(x.title)).every((at, n, all) => !n || at <= all[n - 1])")
 	b.satisfies("$('range').value < 1") // the cluster is minutes old

@@ -68,14 +68,17 @@ func TestQuickHolderIsReplacedWhenItsLeaseEnds(t *testing.T) {
 	}
 }
 
-// The reasons that a node gives for a takeover from n1.
+// The reasons that a node gives for a takeover from a dead n1. If the timer expires before the lease, the
+// reason is queryRule if n1's last advert arrived on the peer link, and timerRule if it arrived on the LAN.
 const (
 	leaseRule = "n1 stopped responding, and its lease has expired"
+	queryRule = "no answer from the holder"
 	timerRule = "no advert from 10.7.0.1 for"
 )
 
 // tookOver checks that one of the rules made m the master of an instance, skipping m's first events.
-func (f *fleet) tookOver(m *member, skip int, instance string, rules ...string) {
+// It returns that rule.
+func (f *fleet) tookOver(m *member, skip int, instance string, rules ...string) string {
 	f.t.Helper()
 	var events []string
 	at := -1
@@ -87,9 +90,13 @@ func (f *fleet) tookOver(m *member, skip int, instance string, rules ...string) 
 		})
 		return at >= 0
 	}, func() string { return strings.Join(events, "\n") })
-	if !slices.ContainsFunc(rules, func(rule string) bool { return strings.Contains(events[at], rule) }) {
-		f.t.Errorf("%s took over %s by another rule than %q:\n%s", m.Name(), instance, rules, strings.Join(events, "\n"))
+	for _, rule := range rules {
+		if strings.Contains(events[at], rule) {
+			return rule
+		}
 	}
+	f.t.Fatalf("%s took over %s by another rule than %q:\n%s", m.Name(), instance, rules, strings.Join(events, "\n"))
+	return ""
 }
 
 // The name and address of a second instance.
@@ -155,5 +162,5 @@ func TestInstancesOfAHolderHaveTheirOwnSpeeds(t *testing.T) {
 	})
 	f.tookOver(f.node(2), since, fleetName, leaseRule)
 	// If the timer of n3 or n4 ends just after the lease, that node is first and n2 preempts it.
-	f.tookOver(f.node(2), since, secondName, timerRule, "no answer from the holder", "priority 200 is above")
+	f.tookOver(f.node(2), since, secondName, timerRule, queryRule, "priority 200 is above")
 }
