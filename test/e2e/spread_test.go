@@ -99,10 +99,14 @@ func (f *poolFleet) loads(want ...int) (placed map[string]string) {
 	return placed
 }
 
-// even waits until each node holds two addresses, and each heir has its priority.
+// even waits until each node holds two addresses, and each heir has its priority. It also waits for the
+// default fence, whose start reloads every node and so delays its replies.
 func (f *poolFleet) even() map[string]string {
 	f.t.Helper()
 	f.cluster(f.node(1), "have an even pool with heirs", func(s *status.Status) bool {
+		if s.DefaultFence.State == status.FencePending {
+			return false
+		}
 		return len(s.Pools) == 1 && s.Pools[0].Loads() == "n1 2, n2 2, n3 2" && s.Pools[0].MaxAfterLoss == 3 && s.Quorum.Have &&
 			!slices.ContainsFunc(s.Instances, func(i status.Instance) bool {
 				places := i.Places(s)
