@@ -208,20 +208,20 @@ func TestTwoProcessesOnOneDataDir(t *testing.T) {
 // refusingDisk wraps a real disk and rejects entries on request.
 type refusingDisk struct {
 	disk
-	refuse *atomic.Bool
+	refuses func() bool
 }
 
 func (d refusingDisk) StoreLogs(l []*raft.Log) error {
-	if d.refuse.Swap(false) {
+	if d.refuses() {
 		return unix.ENOSPC
 	}
 	return d.disk.StoreLogs(l)
 }
 
-// Refuse makes the node's disk reject the next entry whenever next is set.
-func (c *Config) Refuse(next *atomic.Bool) {
+// Refuse makes the node's disk reject each entry for which refuses returns true.
+func (c *Config) Refuse(refuses func() bool) {
 	c.open = func(dir string) (disk, error) {
 		d, err := openDisk(dir)
-		return refusingDisk{d, next}, err
+		return refusingDisk{d, refuses}, err
 	}
 }

@@ -32,6 +32,10 @@ const (
 	defaultTimeout = 10 * time.Second
 	leaderPoll     = 20 * time.Millisecond
 	maxForward     = 2 << 20
+	// applyTimeout limits the wait for a committed write to reach this node. ownRemovalTimeout is short because
+	// the leader stops replicating to a removed node, so that this write may never arrive.
+	applyTimeout      = 2 * time.Second
+	ownRemovalTimeout = 250 * time.Millisecond
 )
 
 // Value is the result of a read.
@@ -145,10 +149,10 @@ func (n *Node) write(ctx context.Context, c Command) (Result, error) {
 		a, err := n.attempt(ctx, &c, raw)
 		switch {
 		case err == nil && a.Outcome == full:
-			_ = n.awaitApplied(ctx, a.Index) // only the size in the message depends on it
+			_ = n.awaitApplied(ctx, &c, a.Index) // only the size in the message depends on it
 			return Result{}, n.withUsage(outcomeError(c, a.Result))
 		case err == nil && !a.Retry:
-			if err := n.awaitApplied(ctx, a.Index); err == nil {
+			if err := n.awaitApplied(ctx, &c, a.Index); err == nil {
 				n.caught.Store(true)
 			} else if c.Op == OpGet {
 				return Result{}, fmt.Errorf("%s %s: %w", c.Op, c.Key, err)
@@ -305,10 +309,14 @@ func (n *Node) propose(inst *instance, c Command) {
 	n.Wake()
 }
 
-// awaitApplied waits until this node has applied an index, so that a writer reads its own write. If
-// it fails, the write is still committed, but local reads may be stale.
-func (n *Node) awaitApplied(ctx context.Context, index uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+// awaitApplied waits until this node has applied a command at its index, so that a writer reads its own
+// write. If it fails, the write is still committed, but local reads may be stale.
+func (n *Node) awaitApplied(ctx context.Context, c *Command, index uint64) error {
+	timeout := applyTimeout
+	if c.Op == OpRemove && c.Key == n.cfg.ServerID {
+		timeout = ownRemovalTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		changed := *n.changed.Load()
