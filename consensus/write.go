@@ -74,7 +74,8 @@ func (n *Node) CompareAndDelete(ctx context.Context, key string, expect uint64) 
 }
 
 // Remove permanently removes a node from the cluster. Status.Losses predicts the effect. Removal is
-// idempotent, so it is retried if the outcome is unknown.
+// idempotent, so it is retried if the outcome is unknown. A node that removes itself may never see that in
+// its own State or Status.
 func (n *Node) Remove(ctx context.Context, uuid string) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
