@@ -39,6 +39,16 @@ func TestRunGivesStreamsAndExitStatus(t *testing.T) {
 	if _, err := h.Run(short, "sleep", "60"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a command that outlives its context gives %v", err)
 	}
+	stopped, stop := context.WithCancel(ctx)
+	go func() {
+		defer stop()
+		for _, err := h.ReadFile("/run/printed"); err != nil && ctx.Err() == nil; _, err = h.ReadFile("/run/printed") {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}()
+	if r, err := h.Run(stopped, "sh", "-c", "echo progress; : >/run/printed; exec sleep 60"); err == nil || r.Stdout != "progress\n" {
+		t.Errorf("a command that is cancelled gives %v and the output %q", err, r.Stdout)
+	}
 	if left, err := h.Processes(); err != nil || len(left) != 0 {
 		t.Errorf("still running: %v, %v", left, err)
 	}

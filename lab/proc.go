@@ -99,11 +99,14 @@ func (h *Host) Run(ctx context.Context, argv ...string) (Result, error) {
 	if err != nil {
 		_ = p.Signal(unix.SIGKILL)
 		<-p.exited
-		return Result{Stderr: p.err.String(), Status: p.status}, fmt.Errorf("host %s: %s: %w", h.name, strings.Join(argv, " "), err)
+		status = p.status
 	}
 	p.out.mu.Lock() // a child that outlived the command may still be writing
 	res := Result{Stdout: stdout.String(), Stderr: p.err.String(), Status: status}
 	p.out.mu.Unlock()
+	if err != nil {
+		return res, fmt.Errorf("host %s: %s: %w", h.name, strings.Join(argv, " "), err)
+	}
 	if status != (ExitStatus{}) {
 		return res, fmt.Errorf("host %s: %s: %s: %s", h.name, strings.Join(argv, " "), status, strings.TrimSpace(res.Stderr))
 	}

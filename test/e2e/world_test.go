@@ -34,6 +34,7 @@ func newWorld(t *testing.T, switches ...string) *world {
 	lab.Require(t, lab.Netns)
 	t.Cleanup(labAdmission.admit())
 	noteStalls(t)
+	logPressure(t)
 	l, err := lab.New(deadline(t, time.Minute), lab.Options{Name: "e2e", Switches: switches, InMemory: true})
 	if err != nil {
 		t.Fatal(err)
@@ -167,7 +168,7 @@ func (w *world) code(h *lab.Host, argv ...string) (int, string) {
 	w.t.Helper()
 	r, err := h.Run(deadline(w.t, waitTimeout), argv...)
 	if r.Status.Code < 0 {
-		w.t.Fatalf("%s: %v", strings.Join(argv, " "), err)
+		w.t.Fatalf("%v, after it printed %q", err, r.Stdout+r.Stderr) // err names the command
 	}
 	return r.Status.Code, r.Stdout + r.Stderr
 }
