@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/fencing/lease"
+	"github.com/keepmesh/keepmesh/internal/fencing/timing"
 	"github.com/keepmesh/keepmesh/lab"
 )
 
@@ -177,11 +179,17 @@ func (f *fleet) provesVetoed() error {
 	return nil
 }
 
-// The holder's host dies during the block, and the next node takes over when its own timer expires.
-// The old holder returns and preempts, although no advert passes on the LAN.
+// The holder's host dies during the block, and the next node takes over when its own timer has expired,
+// and under the fence also the lease. The old holder returns and preempts, although no advert passes on the LAN.
 func TestPeerLinkTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{})
+	t.Run("availability", func(t *testing.T) { takeOverAndPreemptDuringBlock(t, fleetOptions{unfenced: true}) })
+	t.Run("default fence", func(t *testing.T) { takeOverAndPreemptDuringBlock(t, fleetOptions{}) })
+}
+
+func takeOverAndPreemptDuringBlock(t *testing.T, opt fleetOptions) {
+	t.Parallel()
+	f := newFleet(t, opt)
 	f.startAll()
 	block := f.drop(lab.ProtoVRRP)
 	f.verdict(f.node(2), "vetoed")
@@ -193,6 +201,9 @@ func TestPeerLinkTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 		p.Mark("n1 lost")
 		f.holds(fleetVIP, "n2")
 		late := f.takeover(died, "n1", 2)
+		if !opt.unfenced {
+			late = min(late, f.sincePromisesEnded(died, 2))
+		}
 		f.verdict(f.node(3), "vetoed")
 		f.powerOn(f.node(1))
 		p.Mark("n1 back")
@@ -202,9 +213,9 @@ func TestPeerLinkTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("takeover %s after its timer; two holders %d ms, none %d ms", late, r.DualMS, r.NoneMS)
+		t.Logf("takeover %s after it was due; two holders %d ms, none %d ms", late, r.DualMS, r.NoneMS)
 		if late > f.interval()/2 {
-			t.Errorf("the takeover came %s after the Master_Down_Interval", late)
+			t.Errorf("the takeover came %s after it was due", late)
 		}
 		bounds := lab.Bounds{MaxDualMS: slackDual, MaxNoneMS: int(f.down(2).Milliseconds()) + 200}
 		return f.judge(r, bounds)
@@ -216,4 +227,11 @@ func TestPeerLinkTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 	f.verdict(f.node(2), "")
 	f.verdict(f.node(3), "")
 	f.holds(fleetVIP, "n1")
+}
+
+// sincePromisesEnded returns how long after the end of the promises to a dead holder node n first
+// advertised. A holder renews its lease between adverts, so the promises may outlast the backup's timer.
+func (f *fleet) sincePromisesEnded(died time.Duration, n int) time.Duration {
+	first := f.between(died, 0, f.node(n).Name(), fleetVRID)[0]
+	return first.At - died - lease.Promise(timing.LongDuration(f.interval()))
 }
