@@ -48,6 +48,7 @@ var acceptanceTable = []struct {
 	{"stop kill power freeze link port firewall", onAny, fencedSetups, byAll, "", "takeover_blocked repair:takeover_blocked repair:last_vote"},
 	{"stop kill power freeze link port firewall vrrp service", onHolder, threeRouted, byAll, "", "cloud_unconfirmed"},
 	{"stop kill power", onAny, allSetups, byAll, "", "repair:mesh"}, // a voter has yet to catch up
+	{"stop kill power", onAny, allSetups, byVictim, "", "repair:discovering"},
 
 	// A node that is cut off says so. Without a network, none of its messages arrives.
 	{"link port firewall", onAny, allSetups, byVictim, "event:member_dead", "holder_unknown"},

@@ -136,7 +136,11 @@ func (x *trial) readAlarms(m *member) {
 		x.t.Log(err) // it may be starting, and has to reply in the end
 		return
 	}
+	isDiscovering := slices.ContainsFunc(s.Alarms, func(a status.Alarm) bool { return a.Cause == status.CauseDiscovering })
 	for _, a := range s.Alarms {
+		if isDiscovering && a.Cause == status.CauseHolderUnknown {
+			continue // only the other members can tell it
+		}
 		code := string(a.Cause)
 		wasRaised := x.said[statement{byVictim, code}]+x.said[statement{byOthers, code}] != ""
 		if wasRaised && time.Since(x.repairedAt) < lingerTime {
