@@ -72,27 +72,28 @@ func TestPredictionsComeTrue(t *testing.T) {
 	// A shorter prediction would disappear in that margin. The simulator checks those times exactly.
 	const minTimed = 5 * latency
 	for _, c := range []struct {
-		name, speed string
-		nodes       int
-		degrade     func(*fleet) // nil: the holder dies right after its first takeover
-		successor   string
+		name, speed, advert string
+		nodes               int
+		degrade             func(*fleet) // nil: the holder dies right after its first takeover
+		successor           string
 	}{
-		{"first lease", "quick", 3, nil, "n2"},
-		{"stopped voter", "quick", 3, func(f *fleet) { f.stop(f.node(3).proc) }, ""},
-		{"dead voter", "vrrp", 3, func(f *fleet) { f.powerOff(f.node(3)) }, ""},
-		{"frozen voter", "vrrp", 3, func(f *fleet) { f.freeze(f.node(3), f.pid(f.node(3), pidVRRP)); f.pass(2 * time.Second) }, ""},
-		{"rebooted voter", "vrrp", 3, func(f *fleet) { f.reboot(3) }, "n2"},
-		{"rebooted voter, quick", "quick", 3, func(f *fleet) { f.reboot(3) }, "n2"},
-		{"closed port", "quick", 3, func(f *fleet) { f.closePeerLink(2, 3); f.closePeerLink(3, 2) }, ""},
-		{"voter behind the holder", "vrrp", 3, routeThroughHolder, ""},
-		{"best backup in maintenance", "quick", 3, func(f *fleet) { f.mustCLI(f.node(2), "maintenance", "on", "--strict") }, "n3"},
-		{"best backup stopped, five voters", "quick", 5, func(f *fleet) { f.stop(f.node(2).proc) }, "n3"},
-		{"best backup reaches too few, five voters", "vrrp", 5, func(f *fleet) { f.closePeerLink(2, 4); f.closePeerLink(2, 5) }, "n3"},
-		{"two of five voters dead", "vrrp", 5, func(f *fleet) { f.powerOff(f.node(4)); f.powerOff(f.node(5)) }, ""},
+		{"first lease", "quick", "1", 3, nil, "n2"},
+		{"stopped voter", "quick", "1", 3, func(f *fleet) { f.stop(f.node(3).proc) }, ""},
+		{"dead voter", "vrrp", "1", 3, func(f *fleet) { f.powerOff(f.node(3)) }, ""},
+		{"frozen voter", "vrrp", "1", 3, func(f *fleet) { f.freeze(f.node(3), f.pid(f.node(3), pidVRRP)); f.pass(2 * time.Second) }, ""},
+		// The voter's wait of 6 s shows only while it outlasts VRRP's timer, and its node must join before then.
+		{"rebooted voter", "vrrp", "0.4", 3, func(f *fleet) { f.reboot(3) }, "n2"},
+		{"rebooted voter, quick", "quick", "1", 3, func(f *fleet) { f.reboot(3) }, "n2"},
+		{"closed port", "quick", "1", 3, func(f *fleet) { f.closePeerLink(2, 3); f.closePeerLink(3, 2) }, ""},
+		{"voter behind the holder", "vrrp", "1", 3, routeThroughHolder, ""},
+		{"best backup in maintenance", "quick", "1", 3, func(f *fleet) { f.mustCLI(f.node(2), "maintenance", "on", "--strict") }, "n3"},
+		{"best backup stopped, five voters", "quick", "1", 5, func(f *fleet) { f.stop(f.node(2).proc) }, "n3"},
+		{"best backup reaches too few, five voters", "vrrp", "1", 5, func(f *fleet) { f.closePeerLink(2, 4); f.closePeerLink(2, 5) }, "n3"},
+		{"two of five voters dead", "vrrp", "1", 5, func(f *fleet) { f.powerOff(f.node(4)); f.powerOff(f.node(5)) }, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			f := newFleet(t, fleetOptions{nodes: c.nodes, mesh: quorumAt(c.speed)})
+			f := newFleet(t, fleetOptions{nodes: c.nodes, advert: c.advert, mesh: quorumAt(c.speed)})
 			f.startAll()
 			if c.degrade != nil {
 				f.allVote()
