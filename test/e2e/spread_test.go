@@ -99,11 +99,18 @@ func (f *poolFleet) loads(want ...int) (placed map[string]string) {
 	return placed
 }
 
-// even waits until each node holds two addresses, and each heir has its priority. It also waits for the
-// default fence, whose start reloads every node and so delays its replies.
+// even waits until the status and the kernels show an even pool, and returns the holder of each address.
 func (f *poolFleet) even() map[string]string {
 	f.t.Helper()
-	f.cluster(f.node(1), "have an even pool with heirs", func(s *status.Status) bool {
+	f.evenStatus()
+	return f.loads(2, 2, 2)
+}
+
+// evenStatus waits until each node holds two addresses, and each heir has its priority. It also waits for the
+// default fence, whose start reloads every node and so delays its replies.
+func (f *poolFleet) evenStatus() status.Status {
+	f.t.Helper()
+	return f.cluster(f.node(1), "have an even pool with heirs", func(s *status.Status) bool {
 		if s.DefaultFence.State == status.FencePending {
 			return false
 		}
@@ -113,7 +120,6 @@ func (f *poolFleet) even() map[string]string {
 				return len(places) != 3 || places[0].EffectivePriority != 240 || places[1].EffectivePriority != 239 || places[1].Node != i.Pool.Heir || places[2].EffectivePriority > 200
 			})
 	})
-	return f.loads(2, 2, 2)
 }
 
 // takeovers counts the transitions to MASTER that the running daemons have logged.
@@ -154,9 +160,18 @@ func TestPoolSpreadsItself(t *testing.T) {
 	f := newPoolFleet(t, poolConf(t, "spread", "preempt_delay 2"))
 	var placed map[string]string
 	f.step("the pool is even at rest", func() {
-		placed = f.even()
-		f.prints("n1 2, n2 2, n3 2", "status")
-		f.prints("(spread: heir)", "explain", "web_101")
+		s := f.evenStatus() // another reply would rightly leave out a node that is late
+		var text strings.Builder
+		s.Write(&text)
+		if !strings.Contains(text.String(), "n1 2, n2 2, n3 2") {
+			t.Errorf("status lacks the loads: %q", text.String())
+		}
+		text.Reset()
+		s.ExplainAll(&text, "web_101")
+		if !strings.Contains(text.String(), "(spread: heir)") {
+			t.Errorf("explain lacks the heir: %q", text.String())
+		}
+		placed = f.loads(2, 2, 2)
 		f.prints("4 of 6 instances stay where they are", "simulate", "n2 dies")
 	})
 	f.step("maintenance moves only that node's addresses, and leaves the pool even", func() {
