@@ -531,19 +531,6 @@ func (f *fleet) takeover(after time.Duration, from string, to int) time.Duration
 	return first.At - last[len(last)-1].At - f.down(to)
 }
 
-// prober starts a measurement from the client.
-func (f *fleet) prober() *lab.Prober {
-	f.t.Helper()
-	// Resolve the VIP first. The kernel retries ARP only after a second, so a lost request would
-	// look like an outage.
-	f.code(f.hostNamed("client"), "ping", "-n", "-c1", "-W2", fleetVIP)
-	p, err := f.Probe(f.t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(fleetVIP)})
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	return p
-}
-
 // names lists the nodes' names.
 func (f *fleet) names() []string {
 	var out []string

@@ -227,14 +227,7 @@ func poolWithNopreempt(t *testing.T, policy, pushFlag string) {
 		f.prints(plan, "config", "plan", "/run/next.conf")
 		f.prints("", "config", "push", "/run/next.conf", "--yes", pushFlag)
 	}
-	var probes []*lab.Prober
-	for _, ip := range []string{"10.7.0.101", "10.7.0.104"} {
-		p, err := f.Probe(t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: vipOf(ip)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		probes = append(probes, p)
-	}
+	probes := []*lab.Prober{f.proberOf("10.7.0.101"), f.proberOf("10.7.0.104")}
 	var placed map[string]string
 	f.step("a push turns spread on, and rebalance evens a pool with nopreempt", func() {
 		push(pooled, "web_101 (joins pool spread)")
