@@ -436,3 +436,23 @@ func TestDaemonsAreStartedAsOperatorsDo(t *testing.T) {
 		}
 	}
 }
+
+// A daemon's script may have exited just before the crash. Its frozen parent then cannot reap it.
+func TestCrashEndsAProcessWithAnExitedChild(t *testing.T) {
+	h := lanHost(t, newTestLab(t, Options{}), "a", 1)
+	ctx := testContext(t, 10*time.Second)
+	p, err := h.Start(Cmd{Argv: []string{"sh", "-c", "(until grep -qx sleep /proc/$$/comm; do :; done) & exec sleep 60"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = poll(ctx, func() (bool, error) {
+		all, err := h.Processes()
+		return slices.ContainsFunc(all, func(q Process) bool { return q.State == 'Z' && q.Comm == "sh" }), err
+	}, func() string { return "the child has not exited" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := p.Crash(ctx); err != nil {
+		t.Error(err)
+	}
+}

@@ -88,7 +88,11 @@ func (p *Proc) Crash(ctx context.Context) error {
 	return script.Attempt(func() {
 		var frozen []int
 		for tree := script.Must(p.Tree()); !slices.Equal(tree, frozen); tree = script.Must(p.Tree()) {
-			script.Checkf(p.host.Freeze(ctx, tree...), "before the crash")
+			err := p.host.Freeze(ctx, tree...)
+			if err != nil && !slices.Equal(tree, script.Must(p.Tree())) {
+				continue // a script has exited meanwhile
+			}
+			script.Checkf(err, "before the crash")
 			frozen = tree
 		}
 		// Kill the leaves first. The kernel would wake the children of a dead parent, and they
@@ -153,7 +157,8 @@ func (h *Host) stopped(ctx context.Context, sig syscall.Signal, want bool, pids 
 			var last Process
 			script.Check(poll(ctx, func() (done bool, err error) {
 				last, err = readProcess(root, pid)
-				return (last.State == 'T') == want, err
+				hasExited := last.State == 'Z' // and stays so while its parent is frozen
+				return hasExited || (last.State == 'T') == want, err
 			}, func() string { return fmt.Sprintf("host %s: pid %d is in state %c", h.name, pid, last.State) }))
 		}
 	})
