@@ -58,6 +58,7 @@ type trial struct {
 	victim *member
 
 	injectedAt, repairedAt time.Time
+	loggedBefore           map[*lab.Proc]int    // the length of each daemon's output when the fault began
 	said                   map[statement]string // with the first text of each
 	open                   map[string]bool      // the incidents of which the webhook has heard, and not of their end
 }
@@ -74,6 +75,10 @@ const (
 func (x *trial) carryOut() {
 	holder := x.startCluster()
 	x.victim = phrase.Either(x.role == onHolder, holder, x.other(holder))
+	x.loggedBefore = map[*lab.Proc]int{}
+	for _, m := range x.nodes {
+		x.loggedBefore[m.proc] = len(m.proc.Output())
+	}
 	x.injectedAt = time.Now()
 	repair := ordinaryFaults[x.fault].inject(x.trialSite, x.victim)
 	x.watch(faultTime, func() bool {
@@ -208,15 +213,22 @@ func (x *trial) readEvents() {
 
 var loudLine = regexp.MustCompile(`(?m) (WARN|ERROR) .*$`)
 
+// readLogs judges the start and the fault separately, because each may make two holders for a moment.
 func (x *trial) readLogs() {
 	for _, m := range x.nodes {
-		seen := map[string]bool{}
-		for _, line := range loudLine.FindAllString(m.proc.Output(), -1) {
-			if seen[line] {
-				x.t.Errorf("%s logs twice:%s", m.Name(), line)
-			}
-			seen[line] = true
+		output, fault := m.proc.Output(), x.loggedBefore[m.proc]
+		x.noRepeatedWarning(m, output[:fault])
+		x.noRepeatedWarning(m, output[fault:])
+	}
+}
+
+func (x *trial) noRepeatedWarning(m *member, log string) {
+	seen := map[string]bool{}
+	for _, line := range loudLine.FindAllString(log, -1) {
+		if seen[line] {
+			x.t.Errorf("%s logs twice:%s", m.Name(), line)
 		}
+		seen[line] = true
 	}
 }
 
