@@ -452,6 +452,13 @@ func TestCrashEndsAProcessWithAnExitedChild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	tree, err := p.Tree()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Freeze(testContext(t, 100*time.Millisecond), tree...); err == nil {
+		t.Error("Freeze accepts a process that has exited")
+	}
 	if err := p.Crash(ctx); err != nil {
 		t.Error(err)
 	}

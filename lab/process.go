@@ -88,7 +88,7 @@ func (p *Proc) Crash(ctx context.Context) error {
 	return script.Attempt(func() {
 		var frozen []int
 		for tree := script.Must(p.Tree()); !slices.Equal(tree, frozen); tree = script.Must(p.Tree()) {
-			err := p.host.Freeze(ctx, tree...)
+			err := p.host.signalAndWait(ctx, unix.SIGSTOP, tree, isStoppedOrExited)
 			if err != nil && !slices.Equal(tree, script.Must(p.Tree())) {
 				continue // a script has exited meanwhile
 			}
@@ -141,15 +141,21 @@ func (h *Host) Signal(sig syscall.Signal, pids ...int) error {
 
 // Freeze stops processes by their pids inside the host, and returns when all are stopped.
 func (h *Host) Freeze(ctx context.Context, pids ...int) error {
-	return h.stopped(ctx, unix.SIGSTOP, true, pids)
+	return h.signalAndWait(ctx, unix.SIGSTOP, pids, isStopped)
 }
 
 // Thaw resumes frozen processes, and returns when all are running.
 func (h *Host) Thaw(ctx context.Context, pids ...int) error {
-	return h.stopped(ctx, unix.SIGCONT, false, pids)
+	return h.signalAndWait(ctx, unix.SIGCONT, pids, func(p Process) bool { return !isStopped(p) })
 }
 
-func (h *Host) stopped(ctx context.Context, sig syscall.Signal, want bool, pids []int) error {
+func isStopped(p Process) bool { return p.State == 'T' }
+
+// isStoppedOrExited also accepts a zombie, which a frozen parent cannot reap.
+func isStoppedOrExited(p Process) bool { return isStopped(p) || p.State == 'Z' }
+
+// signalAndWait sends a signal to processes, and returns when each satisfies isDone.
+func (h *Host) signalAndWait(ctx context.Context, sig syscall.Signal, pids []int, isDone func(Process) bool) error {
 	return script.Attempt(func() {
 		script.Check(h.Signal(sig, pids...))
 		root := script.Must(h.root())
@@ -157,8 +163,7 @@ func (h *Host) stopped(ctx context.Context, sig syscall.Signal, want bool, pids 
 			var last Process
 			script.Check(poll(ctx, func() (done bool, err error) {
 				last, err = readProcess(root, pid)
-				hasExited := last.State == 'Z' // and stays so while its parent is frozen
-				return hasExited || (last.State == 'T') == want, err
+				return isDone(last), err
 			}, func() string { return fmt.Sprintf("host %s: pid %d is in state %c", h.name, pid, last.State) }))
 		}
 	})
