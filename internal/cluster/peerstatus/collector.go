@@ -137,6 +137,9 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 	}
 	report.Signs = status.Signs{Address: n.Addr.String()}
 	if pings != nil {
+		if pings.hasTimedOut() { // the member may have been stalled or cut off until it replied
+			pings = c.ping(n)
+		}
 		report.Signs.UDP = pings.result()
 		if report.Signs.UDP == status.Silent {
 			_, report.Signs.Lossy = c.HostSign(n)

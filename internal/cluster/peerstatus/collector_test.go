@@ -2,6 +2,7 @@ package peerstatus
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -109,6 +110,44 @@ func TestLostMemberIsAskedAgainOnceWhenItsPortAnswers(t *testing.T) {
 			_, reports := c.Reports(t.Context(), false)
 			if reports[0].Live != wantLive || requests != 2 {
 				t.Errorf("after %d failures, the member is live: %t, with %d requests", failures, reports[0].Live, requests)
+			}
+		}
+		time.Sleep(time.Minute) // for the probes of the host to end
+	})
+}
+
+// wakingGossip replies to pings only from a given time on.
+type wakingGossip struct {
+	fixedGossip
+	awake time.Time
+}
+
+func (g wakingGossip) Ping(*mesh.Node) error {
+	if time.Now().Before(g.awake) {
+		time.Sleep(150 * time.Millisecond)
+		return errors.New("timeout")
+	}
+	return nil
+}
+
+// A request outlasts a short stall of its member, and a ping does not.
+func TestStallOfAMemberIsNoBlockedUDPPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stall = 200 * time.Millisecond
+		for udpSilence, want := range map[time.Duration]status.Sign{stall: status.Answers, time.Hour: status.Silent} {
+			apis, began := memberAPIs{}, time.Now()
+			addr := apis.add(t, func(w http.ResponseWriter, _ *http.Request) {
+				time.Sleep(stall - time.Since(began))
+				host.Reply(w, status.Node{Name: "lb2", Live: true})
+			})
+			view := fixedGossip{Self: "1", Nodes: []mesh.Node{{UUID: "2", Name: "lb2", Status: mesh.Suspect, Addr: addr, RTT: time.Second}}}
+			c := Collector{
+				Gossip: wakingGossip{view, began.Add(udpSilence)}, Transport: apis,
+				LastSnapshot: func() ipc.Snapshot { return ipc.Snapshot{} },
+				HostSign:     func(*mesh.Node) (status.Sign, bool) { return status.Answers, false },
+			}
+			if _, reports := c.Reports(t.Context(), false); !reports[0].Live || reports[0].Signs.UDP != want {
+				t.Errorf("with UDP silent for %s, got %+v", udpSilence, reports[0].Signs)
 			}
 		}
 		time.Sleep(time.Minute) // for the probes of the host to end

@@ -35,6 +35,16 @@ func (c *Collector) ping(n *mesh.Node) *pingBurst {
 	return b
 }
 
+// hasTimedOut reports whether all pings have already failed.
+func (b *pingBurst) hasTimedOut() bool {
+	select {
+	case <-b.decided:
+		return b.replies.Load() == 0
+	default:
+		return false
+	}
+}
+
 // result waits until it is known whether the member replies.
 func (b *pingBurst) result() status.Sign {
 	<-b.decided
