@@ -255,12 +255,13 @@ func (h *Host) open(ctx context.Context, r *incarnation) error {
 	return nil
 }
 
-// Kill simulates a power loss. The links go down first, and then all processes die at once.
+// Kill simulates a power loss. It freezes the processes, so that none reacts to the loss of a link. Then
+// it drops the links, so that no peer sees a socket close, and kills the processes.
 func (h *Host) Kill() error {
 	if _, err := h.running(); err != nil {
 		return err
 	}
-	var errs []error
+	errs := []error{h.freezeAll()}
 	for i := range h.opts.Interfaces {
 		errs = append(errs, h.setPort(i, false))
 	}

@@ -249,6 +249,35 @@ func TestPowerLossKeepsTheDiskAndLosesTheRest(t *testing.T) {
 	}
 }
 
+// The host has many links, which take a while to drop.
+func TestNoProcessSeesThePowerLoss(t *testing.T) {
+	l, ctx := newTestLab(t, Options{}), testContext(t, time.Minute)
+	var opts HostOptions
+	for n := range 16 {
+		opts.Interfaces = append(opts.Interfaces, Iface{Name: fmt.Sprint("eth", n)})
+	}
+	h, err := l.Host(ctx, "a", opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const note = "/var/lib/keepmesh/no-carrier"
+	const watcher = "mkdir /run/sys && mount -t sysfs sysfs /run/sys && echo watching; " +
+		"while read -r carrier </run/sys/class/net/eth0/carrier && [ $carrier = 1 ]; do :; done; : >" + note
+	p, err := h.Start(Cmd{Argv: []string{"sh", "-c", watcher}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.WaitOutput(ctx, regexp.MustCompile("watching")); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(h.Kill(), h.Boot(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := h.ReadFile(note); err == nil {
+		t.Error("a process has seen its link go down")
+	}
+}
+
 func TestStateIsReadFromTheKernel(t *testing.T) {
 	l := newTestLab(t, Options{})
 	h := lanHost(t, l, "a", 1)

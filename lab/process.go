@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -142,6 +143,28 @@ func (h *Host) Signal(sig syscall.Signal, pids ...int) error {
 // Freeze stops processes by their pids inside the host, and returns when all are stopped.
 func (h *Host) Freeze(ctx context.Context, pids ...int) error {
 	return h.signalAndWait(ctx, unix.SIGSTOP, pids, isStopped)
+}
+
+// maxFreezeWait bounds the wait of freezeAll. A process that waits in the kernel for a frozen one, as in
+// vfork, never stops.
+const maxFreezeWait = time.Second
+
+// freezeAll stops all processes of the host, including those that are forked meanwhile.
+func (h *Host) freezeAll() error {
+	for began := time.Now(); time.Since(began) < maxFreezeWait; time.Sleep(time.Millisecond) {
+		all, err := h.Processes()
+		if err != nil {
+			return err
+		}
+		running := slices.DeleteFunc(all, isStoppedOrExited)
+		if len(running) == 0 {
+			break
+		}
+		for _, p := range running {
+			_ = h.Signal(unix.SIGSTOP, p.PID) // it may have exited
+		}
+	}
+	return nil
 }
 
 // Thaw resumes frozen processes, and returns when all are running.
