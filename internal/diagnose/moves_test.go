@@ -67,6 +67,24 @@ func TestMovesOfAnAddressOutlastARename(t *testing.T) {
 	}
 }
 
+// lb1 holds no longer, but its release has not been copied yet.
+func TestOnlyAnUnreachableHolderIsListedAsLost(t *testing.T) {
+	for name, c := range map[string]struct{ isLive, isLate, wantsLost bool }{
+		"reachable":     {isLive: true},
+		"slow to reply": {isLate: true},
+		"unreachable":   {wantsLost: true},
+	} {
+		s := status.Status{Node: "lb2", AsOf: now}
+		i := &status.Instance{Held: status.ByNobody, Peers: []status.Peer{{Node: "lb1", Live: c.isLive, Late: c.isLate}}}
+		holding := history.Holding{Takeover: &history.Half{Node: "lb1"}}
+		holding.Node = "lb1"
+		got := withLostHolder(nil, []history.Holding{holding}, &s, i)
+		if isLost := len(got) == 1 && got[0].Reason == reasoncode.HolderUnreachable; isLost != c.wantsLost {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
 func TestFlappingIsOneAlarmOfTheCluster(t *testing.T) {
 	in, _ := afterRecovery()
 	in.Self.Alarms = []status.Alarm{status.NewAlarm(status.OfFlapping, "VI_1 is flapping (exit 1)")}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -76,6 +77,57 @@ func TestDefaultFenceOutlastsAResetButNotARemoval(t *testing.T) {
 		w.agrees(config.PolicyQuorum, "while the third waits for its admission")
 		w.nodes[2].power(false)
 		w.agrees(config.PolicyAvailability, "with two members")
+	})
+}
+
+func TestRouterOutsideTheClusterHoldsTheFenceBack(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		hears := func(adverts ...ipc.Heard) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.nodes[1].heard = adverts
+		}
+		hears(ipc.Heard{Source: "10.0.0.9", Wire: ipc.WireLAN, Priority: 50})
+		w.names("", w.nodes...)
+		w.agrees(config.PolicyAvailability, "beside a foreign router")
+		if got := w.nodes[0].push.DefaultFence(); !strings.Contains(got.Reason, "10.0.0.9 is a router of VI_1, but no member") {
+			t.Errorf("the leader reports %+v", got)
+		}
+		hears()
+		w.agrees(config.PolicyQuorum, "without that router")
+	})
+}
+
+func TestDefaultFenceWaitsForARunningPush(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		w.agrees(config.PolicyAvailability, "at first")
+		answer, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Watch: time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.names("", w.nodes...)
+		w.agrees(config.PolicyAvailability, "during a push")
+		w.nodes[0].end(answer.Version)
+		w.agrees(config.PolicyQuorum, "after the push")
+	})
+}
+
+func TestPushThatAddsAnObstacleToTheFenceNeedsForce(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		w.names("", w.nodes...)
+		w.agrees(config.PolicyQuorum, "at first")
+		lb1 := w.nodes[0]
+		w.mu.Lock()
+		lb1.text.Policy = config.PolicyQuorum // as its guardian would after the reload
+		w.mu.Unlock()
+		onOneRouter := withMore("@lb1 10.0.0.101/24")
+		_, err := lb1.pushes(onOneRouter, versions.Options{Now: true})
+		if err == nil || !strings.Contains(err.Error(), "10.0.0.101 (VI_1) is on only 1 of the cluster's 3 routers") {
+			t.Errorf("the push returns %v", err)
+		}
+		if _, err := lb1.pushes(onOneRouter, versions.Options{Now: true, Force: true}); err != nil {
+			t.Errorf("the forced push returns %v", err)
+		}
 	})
 }
 

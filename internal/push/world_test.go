@@ -89,10 +89,11 @@ type node struct {
 	reloads      []uint64
 	refuses      string // the error with which a reload fails
 	mistakes     []string
-	fault        bool     // its instance is in FAULT
-	unanswered   []string // the voters that do not reply to its pings
-	isUnlisted   bool     // the log does not have it as a member yet
-	isLinkDown   bool     // its eth0 has no carrier
+	fault        bool        // its instance is in FAULT
+	unanswered   []string    // the voters that do not reply to its pings
+	heard        []ipc.Heard // the adverts that its instance has received
+	isUnlisted   bool        // the log does not have it as a member yet
+	isLinkDown   bool        // its eth0 has no carrier
 	events       []string
 	alarms       map[string]status.Alarm
 	failing      []string
@@ -421,6 +422,7 @@ func (n *node) snapshot() ipc.Snapshot {
 	snap := ipc.Snapshot{At: time.Now(), Links: []ipc.LinkStatus{{Name: "eth0", Up: !n.isLinkDown, Addrs: []string{n.addr.Addr().String() + "/24"}}}}
 	for _, x := range n.instances {
 		i := ipc.InstanceStatus{Name: x.Name, Family: 4, VRID: x.VRID, Interface: "eth0", Source: n.addr.Addr().String(), State: n.state(), Reason: "eth7 is not there", AdvertMS: 1000, DownMS: 3600}
+		i.Heard = n.heard
 		for _, v := range x.VIPs {
 			i.VIPs = append(i.VIPs, v.Prefix.String())
 		}
