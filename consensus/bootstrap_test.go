@@ -15,7 +15,7 @@ func voter(name string, expect int, edit ...func(*Peer)) Peer {
 
 func proposing(digest string) func(*Peer) { return func(p *Peer) { p.Local.Proposal = digest } }
 func role(r Role) func(*Peer)             { return func(p *Peer) { p.Role = r } }
-func started(at uint64) func(*Peer)       { return func(p *Peer) { p.Boot, p.Local.Protocol = at, Protocol } }
+func started(at uint64) func(*Peer)       { return func(p *Peer) { p.Boot = at } }
 func silent(p *Peer)                      { p.Local.ClusterID = "" }
 func dead(p *Peer)                        { p.Alive = false }
 func formed(id string) func(*Peer) {

@@ -30,7 +30,7 @@ func (r *removedNodes) add(e *events.Event) {
 	r.isSettled[e.Node] = true // a node that was renamed, or has joined again, still has its log
 	switch {
 	case e.Reason == reasoncode.MemberRemoved:
-		name, _, _ := strings.Cut(e.Text, " ") // before capability.SafeDefaults, the event has no Member
+		name, _, _ := strings.Cut(e.Text, " ") // an event that was stored before capability 16 has no Member
 		r.note(cmp.Or(e.Member, name))         // a new machine may have that name now
 	case e.Member != "" && !slices.Contains(r.mentioned, e.Member):
 		r.mentioned = append(r.mentioned, e.Member)

@@ -40,7 +40,7 @@ func TestEventsNotesARemovedNode(t *testing.T) {
 		notes int
 	}{
 		"it was removed":                    {[]events.Event{left, removal}, 1},
-		"by the previous release":           {[]events.Event{earlierRemoval}, 1},
+		"stored by an earlier release":      {[]events.Event{earlierRemoval}, 1},
 		"it has removed itself":             {[]events.Event{left}, 1},
 		"another machine has its name":      {[]events.Event{removal, {Node: "lb3"}}, 1},
 		"it has joined again, with its log": {[]events.Event{{Node: "lb3"}, removal}, 0},

@@ -87,7 +87,7 @@ func TestCommandsWithAURL(t *testing.T) {
 		"absolute.conf": "@lb2 include /nonexistent/conf.d/*.conf\n", "versions/1/keepalived.conf": "global_defs {\n}\n",
 	})
 	fakeListener(t, map[string]any{
-		"/v1/status":        status.Status{Node: "lb1", Cluster: "edge", Members: []status.Member{{Name: "lb1", Capability: 15}}},
+		"/v1/status":        status.Status{Node: "lb1", Cluster: "edge", Members: []status.Member{{Name: "lb1"}}},
 		"/v1/config":        client.Configs{Node: "lb1", Members: []string{"lb1", "lb2"}},
 		"/v1/config/files":  []client.ConfigFile{},
 		"/v1/cluster/files": map[string]string{"data_dir": "."},
@@ -111,7 +111,6 @@ func TestCommandsWithAURL(t *testing.T) {
 		{"status --token-file wrong.token --watch", "token is missing or unknown", true},
 		{"config push --token-file wrong.token --wait 1h plain.conf", "token is missing or unknown", true},
 		{"maintenance on lb1 --token-file wrong.token --wait 1h", "token is missing or unknown", true},
-		{"maintenance on lb1 --wait 1h", "use the URL of an upgraded node", true},
 		{"status --token-file empty", "is empty", true},
 		{"status --ca-file empty", "has no certificate", true},
 		{"status --token right", "unknown flag", true},

@@ -5,8 +5,8 @@ import "fmt"
 // FencingVotes is how many votes a cluster needs so that a fenced address survives a failure.
 const FencingVotes = 3
 
-// FenceState is the state of fencing by default. It is empty without a cluster, if mesh.conf names the policy
-// quorum, and before capability 16.
+// FenceState is the state of fencing by default. It is empty without a cluster, or if mesh.conf names the
+// policy quorum.
 type FenceState string
 
 // The values of FenceState.

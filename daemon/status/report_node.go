@@ -42,8 +42,7 @@ type Node struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	Holds       []Hold       `json:"holds,omitempty"`
 	Clock       time.Time    `json:"clock,omitzero"`
-	// Regressions are the checks that have broken since its last maintenance began. Releases before
-	// capability 16 report none.
+	// Regressions are the checks that have broken since its last maintenance began.
 	Regressions []Regression `json:"regressions,omitempty"`
 	// Strangers are duplicate IPs: other machines that answer for the addresses of the node's
 	// instances. MACs are the node's own MAC addresses on those LANs, and VirtualMACs the subset

@@ -45,7 +45,6 @@ func (b *Bundle) Unpack() *config.Bundle {
 }
 
 // NotUTF8 returns the path of the first file whose path or text is not UTF-8, or "" if there is none.
-// Releases before capability 16 would alter such a file.
 func NotUTF8(b *config.Bundle) string {
 	at := slices.IndexFunc(b.Files, func(f config.BundleFile) bool { return !utf8.ValidString(f.Path) || !utf8.ValidString(f.Text) })
 	if at < 0 {

@@ -303,8 +303,7 @@ func (f *meshFile) text(keyFile string) string {
 		fmt.Fprintf(&b, "    tls {\n        ca   %s\n        cert %s\n        key  %s\n    }\n", f.CA, f.Cert, f.Key)
 	}
 	var fencing string
-	// An inviter before capability 16 sends availability unasked, which would keep the cluster from fencing.
-	if f.Policy == config.PolicyQuorum || (f.IsPolicyNamed && f.Policy != "") {
+	if f.Policy != "" {
 		fencing += "        policy       " + f.Policy + "\n"
 	}
 	if f.OnLoss == "hold" {

@@ -160,7 +160,7 @@ type joinResponse struct {
 	Policy   string   `json:"policy"`
 	OnLoss   string   `json:"on_loss"`
 	Operator bool     `json:"operator"` // the certificates come from the operator's CA
-	// IsPolicyNamed means that Policy is from the inviter's mesh.conf. Before capability 16 it is the cluster's.
+	// IsPolicyNamed is set with Policy. A host with capability 16 ignores the policy availability without it.
 	IsPolicyNamed bool `json:"policy_named,omitempty"`
 	// Size is the cluster's bootstrap_expect. It is 0 if no node has one.
 	Size int `json:"size,omitempty"`

@@ -20,7 +20,7 @@ func (in *Input) defaultFence() status.DefaultFence {
 		f := &n.DefaultFence
 		out.HasUnnamed = out.HasUnnamed || f.HasUnnamed
 		out.HasNamed = out.HasNamed || f.HasNamed
-		isVerdict := (f.State == status.FenceHeldBack && !f.IsFromLog) || f.State == status.FenceUnneeded
+		isVerdict := f.State == status.FenceHeldBack || f.State == status.FenceUnneeded
 		switch {
 		case !n.Live:
 		case isUndecided && isVerdict && n.Name == in.Quorum.Leader:

@@ -6,16 +6,16 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// The log still has the declaration of the node that was upgraded last. That node knows better.
-func TestFenceIsPendingRightAfterTheLastUpgrade(t *testing.T) {
-	stale := status.DefaultFence{State: status.FenceHeldBack, Reason: "an older release runs on lb3", IsFromLog: true}
-	for want, upgraded := range map[status.FenceState]status.DefaultFence{
+// The log still has the declaration of the node that declined the fence last. That node knows better.
+func TestFenceIsPendingRightAfterTheLastReload(t *testing.T) {
+	stale := status.DefaultFence{State: status.FenceDeclined, Reason: "lb3", IsFromLog: true}
+	for want, ofLB3 := range map[status.FenceState]status.DefaultFence{
 		status.FencePending:  {State: status.FencePending},
-		status.FenceHeldBack: {}, // it still runs the older release
+		status.FenceDeclined: {State: status.FenceDeclined, Reason: "lb3"},
 	} {
 		in := Input{
 			Self:   status.Node{Name: "lb1", DefaultFence: stale},
-			Others: []status.Node{{Name: "lb2", Live: true, DefaultFence: stale}, {Name: "lb3", Live: true, DefaultFence: upgraded}},
+			Others: []status.Node{{Name: "lb2", Live: true, DefaultFence: stale}, {Name: "lb3", Live: true, DefaultFence: ofLB3}},
 			Quorum: status.Quorum{Have: true, Leader: "lb2"},
 		}
 		if got := in.defaultFence(); got.State != want {

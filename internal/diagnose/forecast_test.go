@@ -8,7 +8,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
 // leasedCluster has three voters under quorum. lb1 holds with the shortest lease, and lb2 is asked.
@@ -181,17 +180,8 @@ func TestTiesAreBrokenAsTheFailoverWould(t *testing.T) {
 				n.Instances[0].Policy, n.Instances[0].TermMS = "availability", 0
 			}
 		}, "lb3", "lb3"},
-		"an old router": {func(in *Input, _, _, _ *status.Node) {
-			in.Members = append(in.Members, status.Member{Name: "old", Status: status.MemberAlive})
-		}, "lb3", "lb2"},
-		"an old witness and an old dead router": {func(in *Input, _, _, _ *status.Node) {
-			in.Members = append(in.Members, status.Member{Name: "w", Role: status.RoleWitness}, status.Member{Name: "old", Status: status.MemberDead})
-		}, "lb2", "lb2"},
 	} {
 		in, lb1, lb2, lb3 := leasedCluster()
-		for n := range in.Members {
-			in.Members[n].Capability = int(capability.SafeDefaults)
-		}
 		lb2.UUID, lb2.Instances[0].Source = "ffffffff", "10.0.0.2"
 		lb3.UUID, lb3.Instances[0].Source = "00000001", "10.0.0.3"
 		lb3.Instances[0].Effective = lb2.Instances[0].Effective

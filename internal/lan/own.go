@@ -15,7 +15,7 @@ import (
 type OwnAddress struct {
 	Addr netip.Addr `json:"addr"`
 	Dev  string     `json:"dev"`
-	// Bits is the length of its prefix. Nodes before capability 16 do not report it.
+	// Bits is the length of its prefix. It is 0 in a cache that was stored before capability 16.
 	Bits int `json:"bits,omitempty"`
 	// MayBeLeftover means that it looks like a virtual address that keepalived has added.
 	MayBeLeftover bool `json:"may_be_leftover,omitempty"`

@@ -47,7 +47,7 @@ func fromEvent(e *events.Event) (t transition, ok bool) {
 	if e.Peer.IsValid() {
 		t.Peer = cmp.Or(e.PeerName, e.Peer.String())
 	}
-	if t.IsTakeover() && t.From == ipc.Init && strings.HasPrefix(t.Text, "renamed from ") { // capability 15 has no code for it
+	if t.IsTakeover() && t.From == ipc.Init && strings.HasPrefix(t.Text, "renamed from ") { // stored before capability 16
 		t.Reason = reasoncode.ReplacedOnReload
 	}
 	if t.IsTakeover() && e.Reason == reasoncode.AdvertTimeout && e.Peer.IsValid() {

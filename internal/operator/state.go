@@ -35,7 +35,7 @@ type state struct {
 	Undrain []string `json:"undrain,omitempty"`
 	// Deferred is never modified, only replaced.
 	Deferred *deferredOrder `json:"deferred,omitempty"`
-	// Baseline outlasts the maintenance. Releases before capability 16 drop it when they write the file.
+	// Baseline outlasts the maintenance.
 	Baseline baseline `json:"baseline,omitzero"`
 }
 

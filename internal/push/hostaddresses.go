@@ -32,7 +32,7 @@ const ownerPriority = 255
 type memberAddresses struct {
 	Own     []lan.OwnAddress `json:"own,omitempty"`     // of its host, except the virtual ones
 	Virtual []netip.Addr     `json:"virtual,omitempty"` // of its running instances, held or not
-	// Routing has its routes to the voters. Nodes before capability 16 do not report it.
+	// Routing has its routes to the voters. A cache that was stored before capability 16 lacks it.
 	lan.Routing
 }
 

@@ -41,11 +41,11 @@ type usageReply struct {
 	Silent []netip.Addr `json:"silent,omitempty"`
 	// Replied are the addresses whose probe got a reply.
 	Replied []netip.Addr `json:"replied,omitempty"`
-	// NoARP are the addresses whose interface has neither ARP nor neighbour discovery, such as lo. From
-	// capability 16 on, that includes a LAN that is known to drop all probes.
+	// NoARP are the addresses whose interface has neither ARP nor neighbour discovery, such as lo. That
+	// includes a LAN that is known to drop all probes.
 	NoARP []netip.Addr `json:"no_arp,omitempty"`
 	// Down are the addresses whose interface is down, so that silence would prove nothing. GapMS is the longest
-	// vrrp_garp_interval or vrrp_gna_interval of the interfaces. Nodes before capability 16 report neither.
+	// vrrp_garp_interval or vrrp_gna_interval of the interfaces.
 	Down  []netip.Addr `json:"down,omitempty"`
 	GapMS int64        `json:"gap_ms,omitempty"`
 }

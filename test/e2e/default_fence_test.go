@@ -141,12 +141,10 @@ var fenceSteps = []fenceStep{
 		s.cluster(s.other(holder), "have another holder", func(x *statusOf) bool { return found(x).Owner != "" && found(x).Owner != holder.Name() })
 		s.powerOn(holder)
 	}},
-	{name: "downgrade", least: 3, most: 5, mayUnfence: true, do: func(s *fenceSearch, m *member) {
+	{name: "downgrade", least: 3, most: 5, do: func(s *fenceSearch, m *member) {
 		s.stop(m.proc)
 		s.startRelease(m, s.previous)
-		s.cluster(s.other(m), "name the older node", func(x *statusOf) bool {
-			return !isFenced(x) && strings.Contains(strings.Join(x.Warnings, "\n"), "an older release runs on "+m.Name())
-		})
+		s.settle()
 		s.stop(m.proc)
 		s.start(m)
 	}},

@@ -17,7 +17,7 @@ import (
 // shows that: the ports may be isolated from each other, or at different sites. The nodes therefore gossip whom
 // they have reached there, and whom they have begun to miss.
 
-// sightingsKey is the gossip key of a node's sightings. Nodes before capability 16 do not publish it.
+// sightingsKey is the gossip key of a node's sightings.
 const sightingsKey = "lans"
 
 // sighting is the result of probes between this node and another one.

@@ -41,7 +41,7 @@ func TestTransitionThatIsNoticedLateKeepsItsCause(t *testing.T) {
 	p.nodeName.Store(new("n1"))
 	offer := &host.Offer{}
 	offer.Config.RunDir = t.TempDir()
-	service := newMoves(p, nil)
+	service := newMoves(p)
 	service.Apply(offer)
 	defer service.Stop()
 	released := time.Now().Add(-time.Second)

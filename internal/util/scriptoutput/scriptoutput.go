@@ -13,7 +13,7 @@ import (
 // opening starts a quotation.
 const opening = ` with the output `
 
-// earlierOpening is what nodes before capability 16 write for notify_alarm.
+// earlierOpening marks the output of notify_alarm in events that were stored before capability 16.
 const earlierOpening = `; it printed `
 
 // An output may contain quotes, so a quotation extends to the last one of its message. Without a

@@ -124,22 +124,3 @@ func TestWitnessSkipsNotifyAlarmByDefault(t *testing.T) {
 		}
 	}
 }
-
-func TestRestartGivesAWitnessItsDefault(t *testing.T) {
-	for setting, wantsProgram := range map[string]bool{"": false, "pushed_commands any": true} {
-		n := newPushedNode(t, "role witness\n"+setting)
-		n.store(1, "global_defs {\n notify_alarm /bin/true\n}\n", false)
-		v, err := n.load(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		state := n.opt.describe(v)
-		state.Loaded.Mesh.PushedCommands.Restricted = false // as the previous release has loaded it
-		if v, _, err = n.rebuild(state); err != nil {
-			t.Fatal(err)
-		}
-		if runs := v.Control.NotifyAlarm != nil; runs != wantsProgram || !n.meshIsActive(v) {
-			t.Errorf("with %q, notify_alarm runs: %t, and mesh.conf is active: %t", setting, runs, n.meshIsActive(v))
-		}
-	}
-}
