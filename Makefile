@@ -9,8 +9,8 @@ SOURCE  := $(shell grep '^[0-9]' cmd/keepmesh/archive.txt || { git log -1 --form
 # A commit that follows no tag is a pre-release, ordered by its time.
 COMMIT  := $(if $(SOURCE),$(shell date -u -d @$(word 1,$(SOURCE)) +%Y%m%d%H%M%S 2>/dev/null).$(shell printf %.12s $(word 2,$(SOURCE))),unknown)
 VERSION ?= $(or $(filter v%,$(word 3,$(SOURCE))),$(RELEASE)-$(COMMIT))
-PARTS   ?= slow race labs kernel
-RELEASE_PARTS ?= searches acceptance race-packages guests systems
+PARTS   ?= slow race labs kernel idle
+RELEASE_PARTS ?= searches race-packages guests systems long-labs
 SOAK_PARTS ?= soak-simulations soak-labs soak-clouds soak-guests fuzz race-all properties
 CACHE   := $(CURDIR)/.cache
 ARCH    ?= amd64 arm64 arm
@@ -94,11 +94,11 @@ test: build ## the first tier: all packages, and some labs with the real binary;
 	@.ci/need test
 	.ci/test units smoke
 
-test-full: build ## the second tier: the other tests of CI; PARTS=slow|race|labs|kernel selects
+test-full: build ## the second tier: the other tests of CI; PARTS=slow|race|labs|kernel|idle selects
 	@.ci/need $(PARTS)
 	.ci/test $(PARTS)
 
-test-release: build build32 ## the third tier: for a release, and after a change to IPVS, the kernel's state or the packages; RELEASE_PARTS selects
+test-release: build build32 ## the third tier: for a release, and after a change to a feature that it tests; RELEASE_PARTS selects
 	@.ci/need $(RELEASE_PARTS)
 	.ci/test $(RELEASE_PARTS)
 

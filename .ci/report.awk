@@ -6,6 +6,7 @@
 #   pass    PACKAGE TEST
 #   skip    PACKAGE TEST REASON
 #   fail    PACKAGE TEST STALL   STALL is set if the test may be repeated
+#   time    PACKAGE TEST SECONDS
 #   broken  PACKAGE              it did not build, or did not run to its end
 #   repeat  PACKAGE TEST TEXT    the test has repeated a measurement by itself
 #   message PACKAGE TEST TEXT    one of the last messages of a failed test or of its subtests, or,
@@ -88,6 +89,17 @@ function excuse(top,    test, found) {
 	return found
 }
 
+# Adds a test's time to that of its top-level test. The time of a test with parallel subtests is left out,
+# because it is either zero or includes their wait for a turn.
+function add_time(test, elapsed,    parent) {
+	if (test in has_parallel_child) return
+	for (parent = test; sub(/\/[^\/]*$/, "", parent); ) {
+		if (parent in is_timed) return
+	}
+	is_timed[test] = 1
+	seconds[top_level(test)] += substr(elapsed, 2)
+}
+
 function end_test(outcome, test, line,    parent) {
 	if (outcome == "SKIP") {
 		record("skip", test, last_message(test))
@@ -107,7 +119,7 @@ function end_test(outcome, test, line,    parent) {
 	delete output[test]
 }
 
-function end_package(package, is_ok,    n, failures) {
+function end_package(package, is_ok,    n, failures, test) {
 	if (!is_ok && !crashed && !finished) record_last_lines()
 	for (n = 1; n <= records; n++) {
 		if (kinds[n] == "fail") {
@@ -115,6 +127,9 @@ function end_package(package, is_ok,    n, failures) {
 			details[n] = excuse(tests[n])
 		}
 		print kinds[n] "\t" package "\t" tests[n] "\t" details[n] >>results
+	}
+	for (test in seconds) {
+		if (seconds[test] >= 1) print "time\t" package "\t" test "\t" int(seconds[test]) >>results
 	}
 	if (!is_ok && (crashed || !finished || !failures)) {
 		printf "%s%s", output[current], outside
@@ -128,6 +143,9 @@ function end_package(package, is_ok,    n, failures) {
 	split("", has_failed_child)
 	split("", stall)
 	split("", violated)
+	split("", seconds)
+	split("", is_timed)
+	split("", has_parallel_child)
 	split("", clues)
 	split("", last_lines)
 }
@@ -155,7 +173,10 @@ crashed {
 }
 { last_lines[++lines_read % kept_lines] = $0 }
 /^=== (RUN|CONT|NAME) / { current = $3; next }
-/^=== PAUSE / { next }
+/^=== PAUSE / {
+	for (parent = $3; sub(/\/[^\/]*$/, "", parent); ) has_parallel_child[parent] = 1
+	next
+}
 /^=== ATTR / {
 	current = $3 # go does not name the test again before its next message
 	if ($4 == "stall") stall[$3] = $5 " " $6
@@ -164,6 +185,7 @@ crashed {
 }
 # The results of subtests follow that of their top-level test. Elsewhere an indented one is quoted text.
 /^--- (PASS|FAIL|SKIP): / || (current == "" && /^ +--- (PASS|FAIL|SKIP): /) {
+	add_time($3, $4)
 	end_test(substr($2, 1, 4), $3, $0)
 	current = ""
 	next

@@ -50,6 +50,7 @@ start_background() { # PART...
 }
 
 finish_background() {
+	[ -n "$background" ] || return 0
 	! kill -0 "$background" 2>/dev/null || step "the tests in the background"
 	wait "$background" || note_broken "the tests in the background"
 	background=""
@@ -112,7 +113,7 @@ command_test() { # NAME COMMAND...
 	cat "$log" >>"$KEEPMESH_LOGS/all.log"
 }
 
-# Turns the failures with a measured stall into repetitions, and prints their tests, separated by "|".
+# Turns the failures with a measured stall into repetitions, and prints their tests.
 take_stalled() {
 	awk -F '\t' -v OFS='\t' -v names="$work/stalled" '
 		$1 == "fail" && $4 != "" {
@@ -124,7 +125,7 @@ take_stalled() {
 		{ print }
 		END { printf "" >>names }' "$results" >"$results.new"
 	mv "$results.new" "$results"
-	paste -sd '|' "$work/stalled"
+	cat "$work/stalled"
 	rm "$work/stalled"
 }
 
@@ -134,10 +135,19 @@ refuse_repeats() {
 	mv "$results.new" "$results"
 }
 
+# Prints the tests that took longest. A test's time is the sum of its parallel subtests.
+print_slowest() {
+	local slowest
+	slowest=$(grep '^time' "$results" | sort -t $'\t' -k 4,4nr | head -n 20 |
+		awk -F '\t' '{ sub(/^github.com\/keepmesh\/keepmesh\//, "", $2); printf "  %4d s  %s %s\n", $4, $2, $3 }')
+	[ -z "$slowest" ] || printf 'Slowest:\n%s\n' "$slowest" | tee -a "${GITHUB_STEP_SUMMARY:-/dev/null}"
+}
+
 # Prints what did not run, what was repeated and what failed. It fails if anything did.
 summary() {
 	refuse_repeats
 	echo "== finished after $SECONDS s; the whole output is in $KEEPMESH_LOGS/all.log"
+	print_slowest
 	awk -F '\t' '
 		{ sub(/^github.com\/keepmesh\/keepmesh\//, "", $2) }
 		$1 == "pass" { passed++ }

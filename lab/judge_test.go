@@ -36,6 +36,8 @@ func TestJudge(t *testing.T) {
 	late.MaxLateness = MaxProberLateness + 1
 	lossy := course("- 100")
 	lossy.Lost = 1
+	lateAndSlow := course("- 102")
+	lateAndSlow.MaxLateness = late.MaxLateness
 	disturbedPair := course("a+b 100")
 	disturbedPair.MaxLateness = late.MaxLateness
 	disturbedPair.Lost = 1
@@ -54,6 +56,8 @@ func TestJudge(t *testing.T) {
 		"absence does not matter":          {course("- 500", "a 1"), Bounds{MaxNoneMS: -1}, "acquit"},
 		"late prober":                      {late, Bounds{}, "unusable"},
 		"lost frames are not a conviction": {lossy, Bounds{}, "unusable"},
+		"a gap longer than the lateness":   {lateAndSlow, Bounds{MaxNoneMS: 1}, "convict"},
+		"a gap within the lateness":        {lateAndSlow, Bounds{MaxNoneMS: 2}, "unusable"},
 		"no stall excuses two holders":     {disturbedPair, Bounds{}, "convict"},
 		"an empty report is not a pass":    {Report{}, Bounds{MaxDualMS: 9, MaxNoneMS: 9}, "unusable"},
 		"a window without any interval":    {course("a 100").Window(0, 1), Bounds{}, "unusable"},

@@ -180,9 +180,6 @@ func (p *Prober) Mark(what string) time.Duration {
 // Stop ends the measurement and returns its report. Further calls return the same report.
 func (p *Prober) Stop() (Report, error) { return p.stop() }
 
-// Stopped is closed once the prober sends no more probes.
-func (p *Prober) Stopped() <-chan struct{} { return p.quit }
-
 func (p *Prober) finish() (Report, error) {
 	p.table.quit.Store(1)
 	<-p.sender.Exited() // after the last reply is due, or with its host

@@ -158,14 +158,20 @@ type Unusable struct{ Reason string }
 // Error says why the run is unusable.
 func (u *Unusable) Error() string { return "the run is inconclusive: " + u.Reason }
 
+// unobservedMS is the length of a gap that the prober's lateness and its lost replies can explain.
+func (r Report) unobservedMS() int {
+	interval := (r.To - r.From) / time.Duration(r.Probes)
+	return int((r.MaxLateness + time.Duration(r.Lost)*max(interval, time.Millisecond)).Milliseconds())
+}
+
 // Judge returns nil if a run is within the bounds, and *Conviction if it is not. It returns
-// *Unusable for an inconclusive run, since a late prober sees gaps that it caused itself. No prober
-// causes a second holder, so that is always a conviction.
+// *Unusable for an inconclusive run, since a late prober sees gaps that it caused itself. A longer gap
+// than the prober can have caused is always a conviction, and so is a second holder.
 func Judge(r Report, b Bounds) error {
 	switch {
 	case r.Probes == 0 || len(r.Intervals) == 0:
 		return &Unusable{"no probe was sent"}
-	case r.DualMS > b.MaxDualMS:
+	case r.DualMS > b.MaxDualMS, b.MaxNoneMS >= 0 && r.NoneMS > b.MaxNoneMS+r.unobservedMS():
 		return &Conviction{r, b}
 	case r.MaxLateness > MaxProberLateness:
 		return &Unusable{fmt.Sprintf("the prober was late by %d ms, at most %d are allowed",

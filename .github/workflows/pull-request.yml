@@ -22,6 +22,7 @@ jobs:
           - make check
           - make test-full PARTS="slow race kernel"
           - make test-full PARTS=labs
+          - make test-full PARTS=idle
           - make test-full PARTS=race-packages
     # The tests compare keepmesh with Debian 12's keepalived, and create namespaces.
     container:
@@ -31,7 +32,7 @@ jobs:
       GOTOOLCHAIN: auto
       HA_REQUIRE: all
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade tests build the previous release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

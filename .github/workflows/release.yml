@@ -13,7 +13,7 @@ jobs:
   more:
     name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
@@ -25,7 +25,7 @@ jobs:
       GOTOOLCHAIN: auto
       HA_REQUIRE: all
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the tests build the previous release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -38,8 +38,8 @@ jobs:
     needs: [test, more]
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod
       - run: make vuln packages VERSION="$GITHUB_REF_NAME"

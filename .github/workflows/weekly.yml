@@ -29,7 +29,7 @@ jobs:
       GOTOOLCHAIN: auto
       HA_REQUIRE: all
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the tests build the previous release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

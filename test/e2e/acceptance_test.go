@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,22 +17,15 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// commonTrials run in the second tier. KEEPMESH_ACCEPTANCE=all, as in the third, runs every fault on every setup.
-var commonTrials = []string{
-	"three/holder/firewall", "classic/holder/freeze", "three/backup/port", "pair/holder/link", "routed/holder/power",
-}
-
 // An operator injects a fault, repairs it, and reads every node. Each says what acceptanceTable
 // requires, and nothing that it does not allow.
 func TestAcceptance(t *testing.T) {
 	t.Parallel()
+	needsIdleMachine(t) // see lingerTime
 	for setup, setupName := range setupNames {
 		for fault := range ordinaryFaults {
 			for role, roleName := range map[roles]string{onHolder: "holder", onBackup: "backup"} {
 				name := setupName + "/" + roleName + "/" + fault
-				if os.Getenv("KEEPMESH_ACCEPTANCE") != "all" && !slices.Contains(commonTrials, name) {
-					continue
-				}
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					x := &trial{trialSite: newTrialSite(t, setup), fault: fault, role: role, said: map[statement]string{}, open: map[string]bool{}}

@@ -35,9 +35,8 @@ func TestCopiedVoterHasNoVote(t *testing.T) {
 			heal()
 		}
 	})
-	if f.singleHolder(r, 0); r.NoneMS > 0 {
-		t.Errorf("the address moved:\n%s", r)
-	}
+	f.singleHolder(r, 0)
+	f.neverUnheld(r, "the address moved")
 	f.stop(copied.proc)
 	f.stop(f.node(2).proc)
 	f.nodes = f.nodes[:3]

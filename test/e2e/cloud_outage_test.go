@@ -119,11 +119,9 @@ func (c *cloudFleet) admitsOutage() {
 // recovers checks that a node serves within cloudRecoveryBound, and that status then says so.
 func (c *cloudFleet) recovers(node string) {
 	c.t.Helper()
-	began := time.Now()
+	began := lab.Now()
 	c.served(node)
-	if took := time.Since(began); took > cloudRecoveryBound {
-		c.t.Errorf("%s served after %s", node, took)
-	}
+	atMost(c.t, elapsed(began, lab.Now()), cloudRecoveryBound, "%s served late", node)
 	c.cluster(c.node(2), "report the address as served", func(s *status.Status) bool {
 		return c.reached() && s.Service.State != status.NotServed
 	})

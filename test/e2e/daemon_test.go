@@ -371,9 +371,7 @@ func TestSecondDaemonInTheSameRunDirectory(t *testing.T) {
 	if b, err := h.ReadFile("/run/keepalived.pid"); err != nil || len(b) == 0 {
 		t.Errorf("the first one's pid file reads %q, %v", b, err)
 	}
-	if gap := w.longestGap(begin, lab.Now(), "n1", 51); gap > time.Second {
-		t.Errorf("the first one was silent for %s", gap)
-	}
+	atMost(t, w.longestGap(begin, lab.Now(), "n1", 51), time.Second, "the first one was silent")
 	w.stop(first)
 	if left := w.run(h, "find", "/run", "-name", "*.pid", "-o", "-name", "api.sock").Stdout; left != "" {
 		t.Errorf("the daemons have left %s, want no pid file or socket", left)

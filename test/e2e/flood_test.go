@@ -165,9 +165,7 @@ func TestFloodOfForgedAdvertsChangesNothing(t *testing.T) {
 		w.inState(b, name, "BACKUP")
 		w.inState(a, name, "MASTER")
 	}
-	if gap := w.longestGap(begin, lab.Now(), "n1", 52); gap > 1500*time.Millisecond {
-		t.Errorf("the holder was silent for %s", gap)
-	}
+	atMost(t, w.longestGap(begin, lab.Now(), "n1", 52), 1500*time.Millisecond, "the holder was silent")
 	w.still("10.9.0.100", "n1")
 	w.still("10.9.0.101", "n1")
 	// The tape also has the forged adverts, but none from n2.

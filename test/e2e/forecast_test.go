@@ -128,9 +128,13 @@ func TestPredictionsComeTrue(t *testing.T) {
 			if first.Host < c.successor {
 				t.Errorf("%s took over first", first.Host)
 			}
-			if isOff := took < earliest-latency || took > latest+latency; isOff && latest >= minTimed {
+			if latest < minTimed {
+				return
+			}
+			if took < earliest-latency {
 				t.Errorf("%s took over after %s, want %s to %s", first.Host, took, earliest, latest)
 			}
+			atMost(t, elapsed(died, first.At), latest+latency, "%s took over later than predicted", first.Host)
 		})
 	}
 }
@@ -153,9 +157,7 @@ func TestHastyRollingRestartKeepsTheAddress(t *testing.T) {
 		f.allVote()
 	})
 	// Without the wait, no node could get a lease for several seconds.
-	if r.NoneMS > 1500 {
-		t.Errorf("the address was down:\n%s", r)
-	}
+	atMost(t, unheld(r), 1500*time.Millisecond, "the address was down:\n%s", r)
 }
 
 // forgetVotes empties the run directory, as systemd does between a stop and a start.

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,18 +94,12 @@ var sequels = map[string]func(f *fleet, n1 *member, way *wayOut) string{
 	},
 }
 
-// commonWaysOut run in the second tier, and the others in the third.
-var commonWaysOut = []string{"lan/leave/reboot", "udp/leave/return", "lan/remove/death", "udp/reset/move", "udp/rotation/reboot"}
-
 func TestWaysOut(t *testing.T) {
 	t.Parallel()
 	for transport, setting := range map[string]string{"lan": "", "udp": "    advert_transport udp"} {
 		for _, way := range waysOut {
 			for sequel, follow := range sequels {
 				name := transport + "/" + way.name + "/" + sequel
-				if os.Getenv("KEEPMESH_ACCEPTANCE") != "all" && !slices.Contains(commonWaysOut, name) {
-					continue
-				}
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					f := newFleet(t, fleetOptions{unfenced: true}) // only without leases can an outsider compete

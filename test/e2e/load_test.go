@@ -106,10 +106,7 @@ func (f *fleet) underLoad(rnd *rand.Rand) bool {
 	probers := map[string]*lab.Prober{}
 	for _, vip := range []string{fleetVIP, calmVIP} {
 		f.holds(vip, "n1")
-		p, err := f.Probe(f.t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: vipOf(vip), Interval: 5 * time.Millisecond})
-		if err != nil {
-			f.t.Fatal(err)
-		}
+		p := f.probe(lab.ProbeOptions{Client: f.hostNamed("client"), VIP: vipOf(vip), Interval: 5 * time.Millisecond})
 		probers[vip] = p
 	}
 	mark := func(what string) {

@@ -76,18 +76,40 @@ func (m *stallMonitor) longestSince(begin time.Duration) (longest time.Duration)
 	return longest
 }
 
-// noteStalls gives a test that fails an attribute with the machine's longest stall from now on.
-// `make test-full` repeats only such a test.
+// excuse returns the length of the stalls that overlap a measurement, or 0 if that is less than its excess.
+func (m *stallMonitor) excuse(measured measurement, limit time.Duration) (stalled time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.stalls {
+		// The monitor knows the time of a stall only to within one poll.
+		overlaps := func(p lab.Interval) bool { return s.end-s.length-stallPoll < p.To && s.end+stallPoll > p.From }
+		if slices.ContainsFunc(measured.periods, overlaps) {
+			stalled += s.length
+		}
+	}
+	if stalled < measured.value-limit {
+		return 0
+	}
+	return stalled
+}
+
+// markForRepeat makes .ci/test run a failed test once more.
+func markForRepeat(t *testing.T, stalled time.Duration) {
+	t.Attr("stall", fmt.Sprintf("%d ms", stalled.Milliseconds()))
+}
+
+// noteStalls marks a lab for a repeat if it fails by a timeout, and the machine has a long stall from now on.
 func noteStalls(t *testing.T) {
 	monitor, begin := machineStalls(), lab.Now()
 	t.Cleanup(func() {
-		if stall := monitor.longestSince(begin); t.Failed() && excuses(stall, t) {
-			t.Attr("stall", fmt.Sprintf("%d ms", stall.Milliseconds()))
+		if stall := monitor.longestSince(begin); t.Failed() && excusesTimeout(stall, t) {
+			markForRepeat(t, stall)
 		}
 	})
 }
 
-// timedOut has the names of the top-level tests in which a wait of many seconds has expired.
+// timedOut has the names of the top-level tests in which a wait of many seconds has expired before
+// any other failure.
 var timedOut sync.Map
 
 func topLevelName(t *testing.T) string {
@@ -95,14 +117,16 @@ func topLevelName(t *testing.T) string {
 	return name
 }
 
-func noteTimeout(t *testing.T) { timedOut.Store(topLevelName(t), true) }
-
-// excuses reports whether a stall can explain the failure of a test. A timeout needs one of seconds.
-func excuses(stall time.Duration, t *testing.T) bool {
-	if _, found := timedOut.Load(topLevelName(t)); found {
-		return stall >= 2*time.Second
+func noteTimeout(t *testing.T) {
+	if !t.Failed() {
+		timedOut.Store(topLevelName(t), true)
 	}
-	return stall > 0
+}
+
+// excusesTimeout reports whether a wait of a test has expired, and a stall is long enough to explain that.
+func excusesTimeout(stall time.Duration, t *testing.T) bool {
+	_, hasTimedOut := timedOut.Load(topLevelName(t))
+	return hasTimedOut && stall >= 2*time.Second
 }
 
 // watchedDeadline notes a timeout when a wait sees it. Most deadlines expire unseen, after their wait.
@@ -165,16 +189,16 @@ func TestOnlyLongAndRecentDelaysAreStalls(t *testing.T) {
 	}
 }
 
-func TestShortStallExcusesNoTimeout(t *testing.T) {
+func TestOnlyALongStallExcusesATimeout(t *testing.T) {
 	defer timedOut.Delete(t.Name())
 	synctest.Test(t, func(t *testing.T) {
-		const short = 80 * time.Millisecond
+		const short, long = 1900 * time.Millisecond, 2 * time.Second
 		ctx := deadline(t, waitTimeout)
 		<-ctx.Done()
-		if !excuses(short, t) {
+		if excusesTimeout(long, t) {
 			t.Error("an unused deadline counts as a timeout")
 		}
-		if ctx.Err() == nil || excuses(short, t) || !excuses(10*time.Second, t) {
+		if ctx.Err() == nil || excusesTimeout(short, t) || !excusesTimeout(long, t) {
 			t.Error("after a timeout, a long stall must be the only excuse")
 		}
 	})

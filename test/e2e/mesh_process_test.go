@@ -40,12 +40,11 @@ func TestMeshClusterProcessKilledAndFrozen(t *testing.T) {
 			defer end.Stop()
 			// The running nodes always reply within a second, and soon report the frozen one as
 			// unreachable.
-			slowest, said := time.Duration(0), false
+			said := false
 			for stopped := false; !stopped; {
 				at := lab.Now()
 				s, err := f.ask(asked)
-				took := lab.Now() - at
-				slowest = max(slowest, took)
+				atMost(t, elapsed(at, lab.Now()), time.Second, "a status was slow")
 				if err != nil {
 					t.Errorf("status on %s: %v", asked.Name(), err)
 				} else if i := found(&s); i == nil || i.Owner != "n1" {
@@ -58,10 +57,6 @@ func TestMeshClusterProcessKilledAndFrozen(t *testing.T) {
 					stopped = true
 				case <-time.After(200 * time.Millisecond):
 				}
-			}
-			t.Logf("the slowest status took %s", slowest)
-			if slowest > time.Second {
-				t.Errorf("a status took %s", slowest)
 			}
 			if !said {
 				t.Errorf("%s never reported %s as unreachable", asked.Name(), victim.Name())

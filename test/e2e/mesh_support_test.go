@@ -506,9 +506,6 @@ func (f *fleet) alone(since time.Duration, host string, atLeast time.Duration) {
 		f.pass(left)
 	}
 	to := lab.Now()
-	if gap := f.longestGap(since, to, host, fleetVRID); gap > f.interval()*3/2+50*time.Millisecond {
-		f.t.Errorf("%s was silent for %s", host, gap)
-	}
 	for _, a := range f.between(since, to, "", fleetVRID) {
 		if a.Host != host {
 			violated(f.t, "while %s was to hold, %s advertised priority %d", host, a.Host, a.Priority)
@@ -516,6 +513,7 @@ func (f *fleet) alone(since time.Duration, host string, atLeast time.Duration) {
 		}
 	}
 	f.still(fleetVIP, host)
+	atMost(f.t, f.longestGap(since, to, host, fleetVRID), f.interval()*3/2+timingMargin, "%s was silent", host)
 }
 
 // takeover returns how much later than its own timer the successor sent its first advert after the

@@ -125,10 +125,7 @@ func compareMoves(t *testing.T, seed uint64, isLong bool) {
 	now := calm()
 	var probers []*lab.Prober
 	for k := range movingKinds {
-		p, err := f.Probe(t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(kindVIP(k)), Interval: moveProbeInterval})
-		if err != nil {
-			t.Fatal(err)
-		}
+		p := f.probe(lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(kindVIP(k)), Interval: moveProbeInterval})
 		probers = append(probers, p)
 	}
 	zero := time.Now().Add(-lab.Now())

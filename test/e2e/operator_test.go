@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -18,14 +17,15 @@ var gapText = regexp.MustCompile(`no holder for (\d+) ms`)
 // most its skew time, which is less than one interval.
 func (f *fleet) moved(m *member, args ...string) {
 	f.t.Helper()
+	began := lab.Now()
 	code, text := f.cli(m, args...)
 	gap := gapText.FindStringSubmatch(text)
 	if code != 0 || gap == nil {
 		f.t.Fatalf("%s on %s exits with %d:\n%s", strings.Join(args, " "), m.Name(), code, text)
 	}
-	if ms, err := strconv.Atoi(gap[1]); err != nil || time.Duration(ms)*time.Millisecond > f.interval()+200*time.Millisecond {
-		f.t.Errorf("%s: the address was unreachable for %s ms", strings.Join(args, " "), gap[1])
-	}
+	outage := elapsed(began, lab.Now())
+	outage.value, _ = time.ParseDuration(gap[1] + "ms") // gapText matches only digits
+	atMost(f.t, outage, f.interval()+200*time.Millisecond, "the address was unreachable during %s", strings.Join(args, " "))
 }
 
 // An address can be moved from any node, stays on the target, and fails over as usual when its new

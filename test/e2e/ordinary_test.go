@@ -28,6 +28,7 @@ var ordinaryCases = []struct {
 func TestOrdinaryEventsCostNoMoreThanWithKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.Nftables, lab.Keepalived) // keepalived runs no script in a user namespace
+	needsIdleMachine(t)
 	events := compare.Events()
 	var cases []compare.Case
 	maxMoves := map[string]int{}
@@ -39,37 +40,23 @@ func TestOrdinaryEventsCostNoMoreThanWithKeepalived(t *testing.T) {
 		cases = append(cases, compare.Case{Event: events[at], Holder: c.holder, Topology: compare.Racks})
 		maxMoves[c.event] = c.maxMoves
 	}
-	// A busy machine stalls in most samples, so only those that fail are repeated for that reason.
-	const rounds = 3
-	for round := 1; len(cases) > 0; round++ {
-		rows, err := compare.Run(t.Context(), cases, compare.Options{Bin: binary, Systems: compare.Systems(), Labs: 2})
-		if err != nil {
-			t.Fatal(err)
-		}
-		cases = nil
-		for _, row := range rows {
-			problems, disturbed := countProblems(row, maxMoves[row.Event.Name])
-			switch {
-			case len(problems) == 0:
-			case disturbed && round < rounds:
-				t.Logf("repeating the measurement, because the machine stalled in %s:\n%s", row.Case, strings.Join(problems, "\n"))
-				cases = append(cases, row.Case)
-			default:
-				t.Errorf("%s:\n%s", row.Case, strings.Join(problems, "\n"))
-			}
+	rows, err := compare.Run(t.Context(), cases, compare.Options{Bin: binary, Systems: compare.Systems(), Labs: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range rows {
+		if problems := countProblems(row, maxMoves[row.Event.Name]); len(problems) > 0 {
+			t.Errorf("%s:\n%s", row.Case, strings.Join(problems, "\n"))
 		}
 	}
 }
 
-// countProblems describes what is wrong with a row's counts. It also reports whether each of the
-// problems comes from a sample in which the machine stalled.
-func countProblems(row compare.Row, maxMoves int) (problems []string, disturbed bool) {
-	disturbed = true
+// countProblems describes what is wrong with a row's counts.
+func countProblems(row compare.Row, maxMoves int) (problems []string) {
 	for _, system := range compare.Systems() {
 		result := row.Results[system]
 		if result.Err != nil {
 			problems = append(problems, fmt.Sprintf("%s: %v", system, result.Err))
-			disturbed = disturbed && result.Stalled()
 			continue
 		}
 		if system == compare.Keepalived {
@@ -80,8 +67,7 @@ func countProblems(row compare.Row, maxMoves int) (problems []string, disturbed 
 		if losesCount || !result.Clean() || result.Moves > maxMoves {
 			problems = append(problems, fmt.Sprintf("%s: %s (%s); keepalived: %s; timeline: %s",
 				system, result, verdict, row.Results[compare.Keepalived], strings.Join(result.Timeline, ", ")))
-			disturbed = disturbed && result.Stalled()
 		}
 	}
-	return problems, disturbed
+	return problems
 }

@@ -24,6 +24,7 @@ const slackDual = 3
 // with a mesh must pass.
 func TestPeerLinkKeepsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 	lab.Require(t, lab.Netns, lab.Nftables, lab.Keepalived)
+	needsIdleMachine(t)
 	var convicted, bare, joined lab.Report
 	subjects := []struct {
 		name  string
@@ -59,6 +60,11 @@ func TestPeerLinkKeepsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 			})
 		}
 		wg.Wait()
+		for n, s := range subjects {
+			if _, isConvicted := errors.AsType[*lab.Conviction](verdicts[n]); isConvicted && s.want {
+				return nil // another subject's late prober is no excuse
+			}
+		}
 		for _, v := range verdicts {
 			if _, ok := errors.AsType[*lab.Unusable](v); ok {
 				return v
@@ -154,7 +160,7 @@ func (f *fleet) blocked() (lab.Report, error) {
 			break
 		}
 	}
-	if gap := f.longestGap(from, lab.Now(), "n1", fleetVRID); gap > 1500*time.Millisecond {
+	if gap := f.longestGap(from, lab.Now(), "n1", fleetVRID).value; gap > 1500*time.Millisecond {
 		f.t.Errorf("n1 was silent for %s", gap)
 	}
 	return r, nil
@@ -201,6 +207,7 @@ func takeOverAndPreemptDuringBlock(t *testing.T, opt fleetOptions) {
 		p.Mark("n1 lost")
 		f.holds(fleetVIP, "n2")
 		late := f.takeover(died, "n1", 2)
+		tookOver := lab.Now()
 		if !opt.unfenced {
 			late = min(late, f.sincePromisesEnded(died, 2))
 		}
@@ -214,9 +221,10 @@ func takeOverAndPreemptDuringBlock(t *testing.T, opt fleetOptions) {
 			t.Fatal(err)
 		}
 		t.Logf("takeover %s after it was due; two holders %d ms, none %d ms", late, r.DualMS, r.NoneMS)
-		if late > f.interval()/2 {
-			t.Errorf("the takeover came %s after it was due", late)
-		}
+		takeover := elapsed(died, tookOver)
+		takeover.value = late
+		f.singleHolder(r, slackDual)
+		atMost(t, takeover, f.interval()/2, "the takeover came after it was due")
 		bounds := lab.Bounds{MaxDualMS: slackDual, MaxNoneMS: int(f.down(2).Milliseconds()) + 200}
 		return f.judge(r, bounds)
 	})

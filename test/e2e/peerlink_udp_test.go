@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
 )
@@ -104,9 +105,8 @@ func TestUDPBackupThatRestartsDoesNotTakeOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.singleHolder(r, slackDual); r.NoneMS > slackDual {
-		t.Errorf("two holders %d ms, none %d ms", r.DualMS, r.NoneMS)
-	}
+	f.singleHolder(r, slackDual)
+	atMost(t, unheld(r), slackDual*time.Millisecond, "the address had no holder:\n%s", r)
 	f.still(fleetVIP, "n1")
 }
 
@@ -178,9 +178,8 @@ func TestTransportChangesNodeByNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.singleHolder(r, slackDual); r.NoneMS > slackDual {
-		t.Errorf("two holders %d ms, none %d ms", r.DualMS, r.NoneMS)
-	}
+	f.singleHolder(r, slackDual)
+	atMost(t, unheld(r), slackDual*time.Millisecond, "the address had no holder:\n%s", r)
 	f.still(fleetVIP, "n1")
 	last := f.between(0, 0, "", fleetVRID)
 	at := lab.Now()

@@ -26,10 +26,7 @@ func TestPeerLinkUnheardServicePortBlackholed(t *testing.T) {
 	}
 	first := f.next(t, from, waitTimeout, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
 	t.Logf("moved after %s, the Master_Down_Interval of n2 is %s", first.At-from, f.down(2))
-	limit := 3 * f.down(2)
-	if took := first.At - from; took > limit {
-		t.Errorf("the address moved after %s, want at most three down intervals (%s)", took, limit)
-	}
+	atMost(t, elapsed(from, first.At), 3*f.down(2), "the address moved after more than three down intervals")
 	i := f.inState(f.node(1).Host, fleetName, "FAULT")
 	if !strings.Contains(i.Reason, "LAN test failed") {
 		t.Errorf("the previous holder's reason is %q", i.Reason)

@@ -83,7 +83,9 @@ func dieInEachStep(t *testing.T, victim func(*fleet) *member, away string) {
 	f.startAll()
 	f.pushed(f.node(1), pushText(""), "--now")
 	for n, step := range []string{"n3 has it", "n2 has it", "n1 has it", "confirming", "undoing"} {
-		f.dies(victim(f), step, pushText("", fmt.Sprintf("10.7.0.%d/24", 110+n)), step != away)
+		f.step(step, func(_ *testing.T, f *fleet) {
+			f.dies(victim(f), step, pushText("", fmt.Sprintf("10.7.0.%d/24", 110+n)), step != away)
+		})
 	}
 }
 

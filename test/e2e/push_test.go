@@ -137,9 +137,8 @@ func (f *fleet) unbrokenExcept(p *lab.Prober, limit time.Duration, dual int) {
 	}
 	f.t.Logf("%d ms with two holders, %d without one, longest outage %s", r.DualMS, r.NoneMS, r.LongestOutage)
 	f.singleHolder(r, dual)
-	if max(r.LongestOutage, time.Duration(r.NoneMS)*time.Millisecond) > limit+timingMargin {
-		f.t.Errorf("the outage was too long: %s", r)
-	}
+	atMost(f.t, unheld(r), limit+timingMargin, "the address had no holder: %s", r)
+	atMost(f.t, longestOutage(r), limit+timingMargin, "the outage was too long: %s", r)
 }
 
 // Nodes with different VRIDs would reject each other's adverts, so all switch at the same moment,

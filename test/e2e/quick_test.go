@@ -48,9 +48,7 @@ func TestQuickHolderIsReplacedWhenItsLeaseEnds(t *testing.T) {
 			f.undo(x)
 		}
 	})
-	if r.NoneMS > 0 {
-		t.Errorf("the address moved:\n%s", r)
-	}
+	f.neverUnheld(r, "the address moved")
 	short()
 	f.pass(3 * time.Second) // earlier, longer leases have ended
 	pid, since := f.pid(f.node(1), pidVRRP), len(f.history(f.node(2)))
@@ -148,9 +146,7 @@ func TestInstancesOfAHolderHaveTheirOwnSpeeds(t *testing.T) {
 		f.reload(last.Host, last.proc, withSecond(f.vrrpConf(3), quick, "failover_speed vrrp"))
 		replaced("", "failover_speed vrrp on n3")
 	})
-	if r.NoneMS > 0 {
-		t.Errorf("the address moved:\n%s", r)
-	}
+	f.neverUnheld(r, "the address moved")
 	f.pass(3 * time.Second) // earlier leases have ended
 	pid, since := f.pid(f.node(1), pidVRRP), len(f.history(f.node(2)))
 	f.measured("the holder stalls", func() {

@@ -79,9 +79,7 @@ func TestQuorumHasOneHolderAtMost(t *testing.T) {
 			f.pass(4 * time.Second)
 			undo()
 		})
-		if r.NoneMS > 0 {
-			t.Errorf("%s: the address moved:\n%s", what, r)
-		}
+		f.neverUnheld(r, what+" moved the address")
 		home()
 	}
 	still("the nodes do not hear each other's adverts", func() func() {
@@ -110,8 +108,8 @@ func TestQuorumHasOneHolderAtMost(t *testing.T) {
 			undo()
 			home()
 		})
-		if len(to) > 0 && r.LongestOutage > 4*time.Second {
-			t.Errorf("%s: nobody held for %s", what, r.LongestOutage)
+		if len(to) > 0 {
+			atMost(t, longestOutage(r), 4*time.Second, "%s: the outage was too long", what)
 		}
 	}
 	moves("the holder is cut off from the other nodes", func() func() {
@@ -142,9 +140,7 @@ func TestQuorumOutlivesARestartOfTheOthers(t *testing.T) {
 		f.start(second)
 		f.joined()
 	})
-	if r.NoneMS > 0 {
-		t.Errorf("the address moved:\n%s", r)
-	}
+	f.neverUnheld(r, "the address moved")
 }
 
 // If a holder's daemon stalls or all its processes die, the kernel silences it when its lease
@@ -208,9 +204,7 @@ func TestQuorumWitnessDecidesBetweenTwoNodes(t *testing.T) {
 		f.pass(time.Second)
 		f.heal(x)
 	})
-	if r.NoneMS > 0 {
-		t.Errorf("the address moved:\n%s", r)
-	}
+	f.neverUnheld(r, "the address moved")
 	f.measured("the holder loses its power", func() {
 		f.powerOff(f.node(1))
 		f.holds(fleetVIP, "n2")
@@ -245,9 +239,7 @@ func TestQuorumHolderKeepsItsAddressWithOnMeshLossHold(t *testing.T) {
 				}
 				f.heal(z)
 			})
-			if r.NoneMS > 0 {
-				t.Errorf("the address was released:\n%s", r)
-			}
+			f.neverUnheld(r, "the address was released")
 		})
 	}
 }

@@ -269,9 +269,7 @@ func (f *fleet) neverAlone(from time.Duration) {
 	f.t.Helper()
 	last, bound := from, 6*f.interval()+time.Second // Active_Down_Interval is below four intervals
 	for _, a := range f.between(from, lab.Now(), "", fleetVRID) {
-		if gap := a.At - last; gap > bound {
-			f.t.Errorf("nobody advertised for %s before %s of %s; %s is the bound", gap, a.At, a.Host, bound)
-		}
+		atMost(f.t, elapsed(last, a.At), bound, "nobody advertised before %s did at %s", a.Host, a.At)
 		last = a.At
 	}
 }

@@ -193,9 +193,7 @@ func TestVRRPProcessDiesDuringAReload(t *testing.T) {
 	w := newWorld(t)
 	h, _, killed := w.diesDuringAReload()
 	w.holds(strings.TrimSuffix(gained, "/24"), "n1")
-	if took := lab.Now() - killed; took > 3*time.Second {
-		t.Errorf("the successor took %s to get its configuration", took)
-	}
+	atMost(t, elapsed(killed, lab.Now()), 3*time.Second, "the successor got its configuration late")
 	w.still(strings.TrimSuffix(gone, "/24"))
 	w.inState(h, "VI_1", "MASTER")
 }

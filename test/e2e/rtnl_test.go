@@ -127,8 +127,6 @@ func TestLeasesContinueWhileRTNLIsHeld(t *testing.T) {
 	}})
 	f.startAll()
 	r := f.measured("the RTNL lock is held", func() { f.withRTNLHeld(func() { f.pass(4 * time.Second) }) })
-	if r.NoneMS > 0 {
-		t.Errorf("the address was unreachable:\n%s", r)
-	}
+	f.neverUnheld(r, "the address was unreachable")
 	f.still(fleetVIP, "n1")
 }

@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
 )
@@ -23,12 +24,13 @@ func (w *world) singleHolder(r lab.Report, maxMS int) {
 	}
 }
 
-// judge is lab.Judge, and reports a conviction for two holders as a safety violation.
+// judge is lab.Judge, and reports a conviction as singleHolder and atMost do.
 func (w *world) judge(r lab.Report, b lab.Bounds) error {
 	w.t.Helper()
 	err := lab.Judge(r, b)
 	if _, convicted := errors.AsType[*lab.Conviction](err); convicted {
 		w.singleHolder(r, b.MaxDualMS)
+		atMost(w.t, unheld(r), time.Duration(b.MaxNoneMS)*time.Millisecond, "the address had no holder")
 	}
 	return err
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab"
 )
 
 // Nodes that reply late, as on a busy host, are not reported as gone. They remain members, the
@@ -17,33 +19,27 @@ func TestSlowNodesRemainMembers(t *testing.T) {
 	f.startAll()
 	before := f.cluster(f.node(1), "know since when it is the holder", func(s *statusOf) bool { return s.Code() == 0 && !found(s).OwnerSince.IsZero() })
 	late := f.nodes[1:4]
-	for tries := 0; ; tries++ {
-		began := time.Now()
-		for _, m := range late {
-			f.freeze(m, f.pid(m, pidMesh))
+	began := lab.Now()
+	for _, m := range late {
+		f.freeze(m, f.pid(m, pidMesh))
+	}
+	s, err := f.ask(f.node(5))
+	frozen := elapsed(began, lab.Now())
+	for _, m := range late {
+		f.thaw(m, f.pid(m, pidMesh))
+	}
+	atMost(t, frozen, 1500*time.Millisecond, "the nodes were frozen long enough to count as gone")
+	if err != nil {
+		t.Fatal(err)
+	}
+	i := found(&s)
+	if s.Code() != 0 || !s.Quorum.Have || s.Quorum.Alive != 5 || i.Owner != "n1" || i.OwnerSince.Sub(found(&before).OwnerSince).Abs() > time.Second {
+		t.Errorf("after %s with 3 of 5 nodes late: code %d, n1 since %s, before since %s\n%s", frozen.value, s.Code(), i.OwnerSince, found(&before).OwnerSince, brief(&s))
+	}
+	for _, m := range late {
+		if got := memberStatus(&s, m.Name()); got != "alive" {
+			t.Errorf("%s is %s", m.Name(), got)
 		}
-		s, err := f.ask(f.node(5))
-		took := time.Since(began)
-		for _, m := range late {
-			f.thaw(m, f.pid(m, pidMesh))
-		}
-		if took > 1500*time.Millisecond && tries < 8 { // long enough to count as gone
-			f.joined()
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		i := found(&s)
-		if s.Code() != 0 || !s.Quorum.Have || s.Quorum.Alive != 5 || i.Owner != "n1" || i.OwnerSince.Sub(found(&before).OwnerSince).Abs() > time.Second {
-			t.Errorf("after %s with 3 of 5 nodes late: code %d, n1 since %s, before since %s\n%s", took, s.Code(), i.OwnerSince, found(&before).OwnerSince, brief(&s))
-		}
-		for _, m := range late {
-			if got := memberStatus(&s, m.Name()); got != "alive" {
-				t.Errorf("%s is %s", m.Name(), got)
-			}
-		}
-		return
 	}
 }
 
@@ -65,18 +61,14 @@ func TestSlowVRRPProcessIsReportedUp(t *testing.T) {
 		return regexp.MustCompile(`(?m)^keepmesh_vrrp_up .*`).FindString(string(text))
 	}
 	pid := f.pid(m, pidVRRP)
-	for tries := 0; ; tries++ {
-		said, began := make(chan string), time.Now()
-		f.freeze(m, pid)
-		go func() { said <- scrape() }()
-		f.pass(300 * time.Millisecond)
-		f.thaw(m, pid)
-		took := time.Since(began)
-		if got := <-said; got == "keepmesh_vrrp_up 1" {
-			break
-		} else if took < 700*time.Millisecond || tries == 8 { // otherwise it really did stall
-			t.Fatalf("after %s: %s", took, got)
-		}
+	said, began := make(chan string, 1), lab.Now()
+	f.freeze(m, pid)
+	go func() { said <- scrape() }()
+	f.pass(300 * time.Millisecond)
+	f.thaw(m, pid)
+	atMost(t, elapsed(began, lab.Now()), 700*time.Millisecond, "the process was frozen long enough to count as stalled")
+	if got := <-said; got != "keepmesh_vrrp_up 1" {
+		t.Fatalf("after a short freeze: %s", got)
 	}
 	f.freeze(m, pid)
 	defer f.thaw(m, pid)

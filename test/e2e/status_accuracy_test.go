@@ -292,10 +292,7 @@ func (x *holderFault) held(t *testing.T) {
 	var probers []*lab.Prober
 	for k := range kinds {
 		f.holds(kindVIP(k), "n1")
-		p, err := f.Probe(t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(kindVIP(k)), Interval: 10 * time.Millisecond})
-		if err != nil {
-			t.Fatal(err)
-		}
+		p := f.probe(lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(kindVIP(k)), Interval: 10 * time.Millisecond})
 		probers = append(probers, p)
 	}
 	quit := make(chan struct{})
@@ -538,12 +535,10 @@ func TestUnreachableAddressIsNotHealthy(t *testing.T) {
 		}
 	}
 	agree(200, 0)
-	injectedAt := time.Now()
+	injectedAt := lab.Now()
 	f.run(holder.Host, "nft", "add table arp f; add chain arp f i { type filter hook input priority 0; }; add rule arp f i arp daddr ip "+fleetVIP+" drop")
 	agree(503, 2)
-	if took := time.Since(injectedAt); took > 12*time.Second {
-		t.Errorf("detection took %s", took)
-	}
+	atMost(t, elapsed(injectedAt, lab.Now()), 12*time.Second, "the detection was slow")
 	f.run(holder.Host, "nft", "delete table arp f")
 	agree(200, 0)
 }

@@ -196,11 +196,9 @@ func TestSurvivorStopsAtOnce(t *testing.T) {
 	leader := f.leader()
 	f.isolate(f.other(leader))
 	f.pass(500 * time.Millisecond) // a heartbeat is under way
-	began := time.Now()
+	began := lab.Now()
 	f.stop(leader.proc)
-	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("the stop took %v", took)
-	}
+	atMost(t, elapsed(began, lab.Now()), 2*time.Second, "the stop was slow")
 }
 
 // Maintenance for the dead node of a pair survives a reboot of the other, and reaches the node before

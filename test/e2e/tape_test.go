@@ -96,6 +96,7 @@ func (p *tape) next(t *testing.T, after time.Duration, limit time.Duration, what
 		select {
 		case <-changed:
 		case <-ctx.Done():
+			noteTimeout(t)
 			t.Fatalf("within %s there was no advert: %s", limit, what)
 		}
 	}
@@ -143,13 +144,16 @@ func senderSequence(adverts []heard, vrid uint8) []string {
 	return out
 }
 
-// longestGap returns a host's longest silence between two times.
-func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) time.Duration {
-	last, longest := from, time.Duration(0)
-	for _, a := range p.between(from, to, host, vrid) {
-		longest, last = max(longest, a.At-last), a.At
+// longestGap measures a host's longest silence between two times.
+func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) (longest measurement) {
+	last := from
+	for _, a := range append(p.between(from, to, host, vrid), heard{At: to}) {
+		if a.At-last > longest.value {
+			longest = elapsed(last, a.At)
+		}
+		last = a.At
 	}
-	return max(longest, to-last)
+	return longest
 }
 
 // announced counts a host's announcements of an address after the given time.
@@ -183,11 +187,9 @@ func (p *tape) lastAnnouncer(addr netip.Addr) (host string) {
 // 1.5 s.
 func (p *tape) advertisesAlone(t *testing.T, from, to time.Duration, host string, vrid uint8) {
 	t.Helper()
-	if gap := p.longestGap(from, to, host, vrid); gap > 1500*time.Millisecond {
-		t.Errorf("%s was silent for %s", host, gap)
-	}
 	others := slices.DeleteFunc(p.between(from, to, "", vrid), func(a heard) bool { return a.Host == host })
 	if len(others) > 0 {
 		t.Errorf("while %s should have been the holder, %s advertised priority %d", host, others[0].Host, others[0].Priority)
 	}
+	atMost(t, p.longestGap(from, to, host, vrid), 1500*time.Millisecond, "%s was silent", host)
 }

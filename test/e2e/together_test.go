@@ -96,9 +96,7 @@ func (f *fleet) staysServed(p *lab.Prober) {
 		f.t.Fatal(err)
 	}
 	f.singleHolder(r, handover)
-	if r.LongestOutage > time.Second {
-		f.t.Errorf("the outage was too long: %s", r)
-	}
+	atMost(f.t, longestOutage(r), time.Second, "the outage was too long: %s", r)
 }
 
 func (f *fleet) hasState(m *member) bool {

@@ -62,6 +62,7 @@ func (g *scalingGroup) isServed(address string) bool {
 
 // watchClients starts a client for each address. The result stops them, and checks their longest outages.
 func (g *scalingGroup) watchClients() (check func()) {
+	needsIdleMachine(g.t)
 	ctx, cancel := context.WithCancel(g.t.Context())
 	var clients sync.WaitGroup
 	for _, address := range []string{fleetVIP, cloudVIP} {

@@ -124,7 +124,7 @@ func (w *world) preemptedAndReturned(interval time.Duration) {
 	resigned := w.from(w.t, preempted, "n1", 51, 0).At
 	w.from(w.t, resigned, "n2", 51, 100)
 	for _, a := range w.between(preempted, resigned, "n2", 51) {
-		if silence := w.longestGap(a.At-8*interval, a.At, "n1", 51); silence < 3*interval {
+		if silence := w.longestGap(a.At-8*interval, a.At, "n1", 51).value; silence < 3*interval {
 			w.t.Errorf("n2 advertised at %s, although n1 had been silent for %s at most", a.At, silence)
 		}
 	}
@@ -177,9 +177,7 @@ func TestIntervalIsLearntBesideKeepalived(t *testing.T) {
 		gone := lab.Now()
 		w.holds(pairVIP, "n2")
 		// By its own interval of 3 s it would have waited 9 s at least.
-		if at := w.from(t, gone, "n2", 51, 100).At; at-gone > 8*time.Second {
-			t.Errorf("the backup waited %s: it used its own interval", at-gone)
-		}
+		atMost(t, elapsed(gone, w.from(t, gone, "n2", 51, 100).At), 8*time.Second, "the backup used its own interval")
 		w.quietExcept("interval mismatch ours = 300 centi-sec rcv'd=20", p, q) // keepalived 2.3 reports the difference
 	})
 }

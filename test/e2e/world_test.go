@@ -32,7 +32,6 @@ type world struct {
 func newWorld(t *testing.T, switches ...string) *world {
 	t.Helper()
 	lab.Require(t, lab.Netns)
-	t.Cleanup(labAdmission.admit())
 	noteStalls(t)
 	logPressure(t)
 	l, err := lab.New(deadline(t, time.Minute), lab.Options{Name: "e2e", Switches: switches, InMemory: true})

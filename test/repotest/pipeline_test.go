@@ -159,16 +159,35 @@ func TestLabIsRepeatedOnlyAfterAMeasuredStall(t *testing.T) {
 	}
 }
 
-// A renamed test would silently drop out of the first tier or the race run.
+func TestSummaryListsTheSlowestTests(t *testing.T) {
+	t.Chdir(root)
+	const steps = "=== RUN   TestSteps\n=== RUN   TestSteps/a\n--- PASS: TestSteps (30.00s)\n    --- PASS: TestSteps/a (20.00s)\n"
+	const table = "=== RUN   TestTable\n=== PAUSE TestTable/a\n=== PAUSE TestTable/b/c\n--- PASS: TestTable (900.00s)\n" +
+		"    --- PASS: TestTable/a (25.00s)\n    --- PASS: TestTable/b/c (15.00s)\n"
+	text, _ := runParts(t, "peers", verbose("test/e2e", steps, table))
+	if want := "Slowest:\n    40 s  test/e2e TestTable\n    30 s  test/e2e TestSteps\n"; !strings.Contains(text, want) {
+		t.Errorf("want %q in\n%s", want, text)
+	}
+}
+
+func TestRowThatHasNotRunFailsThePart(t *testing.T) {
+	t.Chdir(root)
+	text, passed := runParts(t, "labs", verbose("test/e2e", outcome("PASS", "TestOneGroupWithKeepalived", "")))
+	if passed || !strings.Contains(text, "names the row TestOneGroupWithKeepalived/multicast, which has not run") {
+		t.Errorf("passed: %t, want a failure that names the row:\n%s", passed, text)
+	}
+}
+
+// A renamed test would silently lose its place.
 func TestListedLabsExist(t *testing.T) {
 	t.Chdir(root)
 	list, err := os.ReadFile(".ci/labs")
 	if err != nil {
 		t.Fatal(err)
 	}
-	entry := regexp.MustCompile(`^(Test\w+) +(first|race|first race|browser)\n$`)
+	entry := regexp.MustCompile(`^(Test\w+) +(first( race)?|((idle( race)?|browser|race) ?)?(third|( ?row=\S+)*))\n$`)
 	for line := range strings.Lines(string(list)) {
-		if strings.HasPrefix(line, "#") {
+		if strings.HasPrefix(line, "#") || line == "\n" {
 			continue
 		}
 		match := entry.FindStringSubmatch(line)
