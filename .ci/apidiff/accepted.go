@@ -10,8 +10,14 @@ import (
 )
 
 // removedFile lists the accepted removals, one "PACKAGE" or "PACKAGE: NAME" on each line. A name may
-// also stay and change its type, because that type has moved. Lines with # are comments.
+// also stay and change its type or value. Lines with # are comments.
 const removedFile = ".ci/apidiff/removed"
+
+// isRemoval reports whether a change ends an entry, or replaces its type or value.
+func isRemoval(change, entry string) bool {
+	kind, isOfEntry := strings.CutPrefix(change, entry+": ")
+	return isOfEntry && (kind == "removed" || strings.HasPrefix(strings.TrimPrefix(kind, "value "), "changed from "))
+}
 
 // withoutAccepted drops the removals that removedFile in dir lists. It adds a line for each entry that the
 // changelog does not name, or that was not removed.
@@ -32,7 +38,7 @@ func withoutAccepted(changes []string, dir string) ([]string, error) {
 		if entry == "" || strings.HasPrefix(entry, "#") {
 			continue
 		}
-		at := slices.IndexFunc(changes, func(c string) bool { return c == entry+": removed" || strings.HasPrefix(c, entry+": changed from ") })
+		at := slices.IndexFunc(changes, func(c string) bool { return isRemoval(c, entry) })
 		switch name := changelogName(entry); {
 		case at < 0:
 			changes = append(changes, entry+": not removed; delete its line in "+removedFile)

@@ -12,6 +12,7 @@ func TestRemovalNeedsTheListAndTheChangelog(t *testing.T) {
 	const entry, named = "a/b: (*T).M", "`b.T.M` is gone."
 	for _, c := range []struct{ name, change, list, changelog, want string }{
 		{"in both", entry + ": removed", "# comment\n" + entry, named, ""},
+		{"another value", entry + ": value changed from 1 to 2", entry, named, ""},
 		{"not listed", entry + ": removed", "", named, entry + ": removed"},
 		{"not in the changelog", entry + ": removed", entry, "`b.T.More`", entry + ": removed; name `b.T.M` in CHANGELOG.md"},
 		{"not a removal", entry + ": changed", entry, named, entry + ": changed\n" + entry + ": not removed; delete its line in " + removedFile},

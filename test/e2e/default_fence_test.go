@@ -175,7 +175,7 @@ func (s *fenceSearch) settle() {
 func (s *fenceSearch) take(step fenceStep) {
 	m := s.nodes[s.rand.IntN(len(s.nodes))]
 	s.t.Logf("%d nodes, %s (%s)", len(s.nodes), step.name, m.Name())
-	keepsFence := len(s.nodes) >= status.FencingVotes && (!step.mayUnfence || (step.name == "shrink" && len(s.nodes) > status.FencingVotes))
+	keepsFence := len(s.nodes) >= status.FencingVotes && (!step.mayUnfence || len(s.nodes) > status.FencingVotes)
 	p := s.prober()
 	step.do(s, m)
 	s.settle()

@@ -105,7 +105,7 @@ func (f *fleet) hasState(m *member) bool {
 	return strings.Contains(value, "web-team") && strings.Contains(history, `"version": 1`)
 }
 
-// The commands do not wait for a node of the previous release, nor for a dead peer.
+// The commands take turns with a node of the previous release, and do not wait for a dead peer.
 func TestTurnsBesideThePreviousReleaseAndOnASurvivor(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{nodes: 2})

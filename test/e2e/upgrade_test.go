@@ -32,7 +32,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	}
 	const token = "0123456789abcdef-w"
 	f.write(f.node(1).Host, "/var/lib/keepmesh/api_tokens", 0o600, "write "+token+" script\n")
-	f.run(f.node(1).Host, old, "cluster", "invite", "--for", "168h", "--run-dir", lab.RunDir)
+	f.run(f.node(1).Host, old, "cluster", "invite", "--for", "168h", "--uses", "10", "--run-dir", lab.RunDir)
 	for n, m := range f.nodes {
 		f.stop(m.proc)
 		f.start(m)
