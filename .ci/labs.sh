@@ -2,8 +2,9 @@
 # Functions by which .ci/test selects the tests of test/e2e, runs them and repeats them.
 # shellcheck disable=SC2154 # .ci/test sets e2e, and results.sh sets work
 
-# How many labs run at once if they need an idle machine. A prober takes a quarter of a CPU.
-few=$((2 * $(nproc)))
+# How many labs run at once if they need an idle machine. A prober takes a quarter of a CPU. The limit is maxLabs
+# in test/e2e.
+few=$(($(nproc) < 8 ? 2 * $(nproc) : 16))
 
 # Prints the tests whose tags in .ci/labs satisfy a condition in awk, each followed by the rows that CI runs.
 # Besides the tags, it knows rows, and rtnl for a test with RTNL in its name.
@@ -22,8 +23,8 @@ list_labs() { # CONDITION
 		}' .ci/labs -
 }
 
-# Turns the names of tests and subtests on standard input into an argument of -run.
-as_pattern() { sed 's|/|$/^|g; s|.*|^&$|' | paste -sd '|'; }
+# Turns the names of tests and subtests on standard input into an argument of -run, which is never empty.
+as_pattern() { sed 's|/|$/^|g; s|.*|^&$|' | paste -sd '|' | sed 's|^$|^$|'; }
 
 # Prints an argument of -run for all rows of some tests.
 labs_where() { list_labs "$1" | cut -d / -f 1 | uniq | as_pattern; } # CONDITION

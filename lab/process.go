@@ -145,6 +145,9 @@ func (h *Host) Freeze(ctx context.Context, pids ...int) error {
 	return h.signalAndWait(ctx, unix.SIGSTOP, pids, isStopped)
 }
 
+// stoppedByTracer is the state of a frozen process under strace.
+const stoppedByTracer = 't'
+
 // maxFreezeWait bounds the wait of freezeAll. A process that waits in the kernel for a frozen one, as in
 // vfork, never stops.
 const maxFreezeWait = time.Second
@@ -156,7 +159,7 @@ func (h *Host) freezeAll() error {
 		if err != nil {
 			return err
 		}
-		running := slices.DeleteFunc(all, isStoppedOrExited)
+		running := slices.DeleteFunc(all, func(p Process) bool { return isStoppedOrExited(p) || p.State == stoppedByTracer })
 		if len(running) == 0 {
 			break
 		}

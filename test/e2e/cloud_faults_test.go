@@ -130,6 +130,7 @@ func (c *cloudFleet) slow(d time.Duration) {
 // throughout. A load balancer is exempt, because it notices the move slightly late.
 func (c *cloudFleet) planned(args ...string) {
 	c.t.Helper()
+	needsIdleMachine(c.t)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -78,6 +78,10 @@ func (m *stallMonitor) longestSince(begin time.Duration) (longest time.Duration)
 
 // excuse returns the length of the stalls that overlap a measurement, or 0 if that is less than its excess.
 func (m *stallMonitor) excuse(measured measurement, limit time.Duration) (stalled time.Duration) {
+	isUnexplained := func(p lab.Interval) bool { return p.Length() > limit && m.excuse(elapsed(p.From, p.To), limit) == 0 }
+	if measured.isLongest && slices.ContainsFunc(measured.periods, isUnexplained) {
+		return 0
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.stalls {
@@ -108,25 +112,25 @@ func noteStalls(t *testing.T) {
 	})
 }
 
-// timedOut has the names of the top-level tests in which a wait of many seconds has expired before
+// timedOut has the names of the tests in which a wait of many seconds has expired before
 // any other failure.
 var timedOut sync.Map
 
-func topLevelName(t *testing.T) string {
-	name, _, _ := strings.Cut(t.Name(), "/")
-	return name
-}
-
 func noteTimeout(t *testing.T) {
 	if !t.Failed() {
-		timedOut.Store(topLevelName(t), true)
+		timedOut.Store(t.Name(), true)
 	}
 }
 
-// excusesTimeout reports whether a wait of a test has expired, and a stall is long enough to explain that.
+// excusesTimeout reports whether a wait of a test or of its steps has expired, and a stall is long enough
+// to explain that.
 func excusesTimeout(stall time.Duration, t *testing.T) bool {
-	_, hasTimedOut := timedOut.Load(topLevelName(t))
-	return hasTimedOut && stall >= 2*time.Second
+	for name := range timedOut.Range {
+		if strings.HasPrefix(fmt.Sprint(name, "/"), t.Name()+"/") {
+			return stall >= 2*time.Second
+		}
+	}
+	return false
 }
 
 // watchedDeadline notes a timeout when a wait sees it. Most deadlines expire unseen, after their wait.

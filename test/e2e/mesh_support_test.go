@@ -43,6 +43,9 @@ type fleet struct {
 // nodes and build on each other, so a failed step ends the test.
 func (f *fleet) step(name string, run func(t *testing.T, f *fleet)) {
 	f.t.Helper()
+	if f.t.Failed() {
+		f.t.FailNow() // the repeat of a later step would hide this failure
+	}
 	if !f.t.Run(name, func(t *testing.T) {
 		w, view := *f.world, *f
 		w.t, view.world = t, &w

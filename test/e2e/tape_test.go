@@ -145,15 +145,14 @@ func senderSequence(adverts []heard, vrid uint8) []string {
 }
 
 // longestGap measures a host's longest silence between two times.
-func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) (longest measurement) {
+func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) measurement {
+	var gaps []lab.Interval
 	last := from
 	for _, a := range append(p.between(from, to, host, vrid), heard{At: to}) {
-		if a.At-last > longest.value {
-			longest = elapsed(last, a.At)
-		}
+		gaps = append(gaps, lab.Interval{From: last, To: a.At})
 		last = a.At
 	}
-	return longest
+	return longestOf(gaps)
 }
 
 // announced counts a host's announcements of an address after the given time.
