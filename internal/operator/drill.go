@@ -50,6 +50,7 @@ const returnTime = 5 * time.Second
 // drill checks that all of the holder's instances have a successor, and has the first successor run
 // the drill.
 func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drilled, error) {
+	defer o.noteMove()
 	out := client.Drilled{Way: want.Way}
 	if want.Way != client.Frozen && want.Way != client.Killed {
 		return out, host.Errorf(http.StatusBadRequest, "%q is not a kind of drill; use resign, %s or %s", want.Way, client.Frozen, client.Killed)

@@ -84,6 +84,7 @@ const (
 
 // failover moves instances. Once started, it finishes even if the caller disconnects.
 func (o *Operator) failover(ctx context.Context, want *client.Failover) (client.Moved, error) {
+	defer o.noteMove()
 	out := client.Moved{Done: []client.HandedOver{}}
 	if want.Hold < 0 {
 		return out, host.Errorf(http.StatusBadRequest, "hold is %s, which is negative; give a duration in nanoseconds, or 0 for an hour", want.Hold)

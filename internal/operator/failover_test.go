@@ -36,6 +36,24 @@ func TestNegativeDurationIsRejected(t *testing.T) {
 	})
 }
 
+// A drill reads the status between its two moves, and a restart must not begin then.
+func TestOperatorStaysBusyBetweenTheMovesOfADrill(t *testing.T) {
+	play(t, []int{200, 150}, func(w *world) {
+		n := w.node("lb1")
+		if _, err := n.failover(client.Failover{To: "lb2"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if !n.op.Busy() {
+			t.Error("a restart could begin a second after the first move")
+		}
+		time.Sleep(time.Second)
+		if n.op.Busy() {
+			t.Error("a restart still waits after 2 s")
+		}
+	})
+}
+
 func TestFailoverOverrideKeepsAddressUntilItExpires(t *testing.T) {
 	play(t, []int{200, 150, 100}, func(w *world) {
 		out, err := w.node("lb2").failover(client.Failover{To: "lb3"})

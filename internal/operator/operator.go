@@ -85,6 +85,8 @@ type Operator struct {
 	delivering sync.Mutex // held while the deferred order is changed or sent
 	// requests counts the commands and orders that are being carried out.
 	requests atomic.Int32
+	// movedAt is when the last failover or drill ended; nil before the first.
+	movedAt atomic.Pointer[time.Time]
 
 	mu        sync.Mutex // never held while blocking
 	node      string
@@ -132,8 +134,20 @@ func (o *Operator) Close() {
 	<-o.done
 }
 
-// Busy reports whether a failover, a drill or a change of maintenance is in progress on this node.
-func (o *Operator) Busy() bool { return o.requests.Load() > 0 }
+// moveBackDelay is how long `keepmesh drill` may take between its two requests, in which it reads the status.
+const moveBackDelay = 2 * time.Second
+
+// Busy reports whether a failover, a drill or a change of maintenance is in progress on this node, or the
+// second move of a drill may still follow.
+func (o *Operator) Busy() bool {
+	if o.requests.Load() > 0 {
+		return true
+	}
+	movedAt := o.movedAt.Load()
+	return movedAt != nil && time.Since(*movedAt) < moveBackDelay
+}
+
+func (o *Operator) noteMove() { o.movedAt.Store(new(time.Now())) }
 
 // Now returns this node's current maintenance, if any, and the failovers that it is keeping.
 func (o *Operator) Now() (*status.Maintenance, []status.Hold) {
