@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -124,7 +125,10 @@ func (h *Host) WriteFile(name string, mode fs.FileMode, data []byte) error {
 			return err
 		}
 		temp := rel + ".lab-new"
-		if err := root.WriteFile(temp, data, mode); err != nil {
+		syscall.ForkLock.RLock() // a child that had the open file would keep it from being executed
+		err := root.WriteFile(temp, data, mode)
+		syscall.ForkLock.RUnlock()
+		if err != nil {
 			return err
 		}
 		if err := root.Chmod(temp, mode); err != nil { // the umask may have cleared bits
