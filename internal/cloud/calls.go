@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/backoff"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -188,13 +189,13 @@ func (s *Service) reachable(ctx context.Context, calls []call) error {
 }
 
 // whileLeased returns a context that ends before the unit's lease does, and keeps extending the
-// lease until then.
+// lease until then. The end of the fence lifts that limit.
 func (s *Service) whileLeased(ctx context.Context, u *unit, lease time.Time) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	expiry := time.AfterFunc(time.Until(lease), cancel)
 	go func() {
 		defer expiry.Stop()
-		for clock.Wait(ctx, min(renewInterval, time.Until(lease)/2)) {
+		for clock.Wait(ctx, min(renewInterval, time.Until(lease)/2)) && u.isLeased() {
 			if next, err := s.held(ctx, u); err == nil && next.After(lease) {
 				lease = next
 				expiry.Reset(time.Until(lease))
@@ -212,14 +213,12 @@ func (s *Service) whileLeased(ctx context.Context, u *unit, lease time.Time) (co
 func (s *Service) held(ctx context.Context, u *unit) (lease time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	var leased []string
-	for _, p := range u.parts {
-		if p.Quorum {
-			leased = append(leased, p.Instance.Instance)
-		}
-	}
 	began := time.Now()
 	for pause := time.Millisecond; ; pause = backoff.Double(pause, backoff.Unlimited) {
+		var leased []string
+		if u.isLeased() {
+			leased = xslices.Map(u.parts, func(p part) string { return p.Instance.Instance })
+		}
 		asked := time.Now()
 		snap, err := s.set.Prolong(ctx, leased...)
 		if err != nil {
@@ -232,7 +231,7 @@ func (s *Service) held(ctx context.Context, u *unit) (lease time.Time, err error
 				return lease, errNotHeld
 			}
 			promised := time.Duration(max(cmp.Or(i.PromisedMS, i.LeaseMS), 0)) * time.Millisecond
-			if until := asked.Add(promised - leaseMargin); p.Quorum && (lease.IsZero() || until.Before(lease)) {
+			if until := asked.Add(promised - leaseMargin); len(leased) > 0 && (lease.IsZero() || until.Before(lease)) {
 				lease = until
 			}
 		}

@@ -155,6 +155,7 @@ func (s *Service) Apply(node string, all []Instance) {
 		u := newUnit(parts, backendOf)
 		if at := slices.IndexFunc(previous, u.same); at >= 0 {
 			u = previous[at]
+			u.setPolicy(parts)
 			u.denied = nil // the operator may have fixed it
 			previous = slices.Delete(slices.Clone(previous), at, at+1)
 		} else { // the previous unit may have been moving the addresses away

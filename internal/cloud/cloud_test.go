@@ -108,6 +108,33 @@ func testAReloadEndsAPlannedMove(t *testing.T) {
 	n.eventually(t, "the address is moved back", func() bool { return n.calls > before })
 }
 
+func TestAChangeOfThePolicyKeepsAPlannedMove(t *testing.T) {
+	for name, wasLeased := range map[string]bool{"the fence begins": false, "the fence ends": true} {
+		t.Run(name, func(t *testing.T) { virtual.Test(t, func(t *testing.T) { testPolicyChangeDuringAMove(t, wasLeased) }) })
+	}
+}
+
+func testPolicyChangeDuringAMove(t *testing.T, wasLeased bool) {
+	n, s := beginWith(t, wasLeased)
+	n.hold("MASTER", 5000)
+	n.eventually(t, "the new holder has both", n.both("eni-1"))
+	stuck := make(chan struct{})
+	n.change(func() { n.stuck, n.until = stuck, time.Time{} })
+	ended := make(chan error, 1)
+	go func() { ended <- s.Give(t.Context(), []string{"out"}, "lb2") }()
+	n.eventually(t, "the provider is called", func() bool { return !n.until.IsZero() })
+	s.Apply("lb1", groupInstances(!wasLeased))
+	close(stuck)
+	if err := <-ended; err != nil {
+		t.Errorf("Give returned %v", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.units[0].isLeased() == wasLeased {
+		t.Error("the policy has not changed")
+	}
+}
+
 // A holder raises an alarm if its provider cannot be opened.
 func TestAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 	virtual.Test(t, testAHolderWithoutAProviderRaisesAnAlarm)

@@ -256,6 +256,12 @@ func beginWith(t *testing.T, quorum bool) (*node, *Service) {
 	}}}
 	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return n, nil }})
 	t.Cleanup(s.Close)
+	s.Apply("lb1", groupInstances(quorum))
+	return n, s
+}
+
+// groupInstances returns the configuration of begin.
+func groupInstances(quorum bool) []Instance {
 	instances := []Instance{
 		{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}},
 		{Instance: "in", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.2.100")}},
@@ -263,8 +269,7 @@ func beginWith(t *testing.T, quorum bool) (*node, *Service) {
 	for k := range instances {
 		instances[k].Quorum = quorum
 	}
-	s.Apply("lb1", instances)
-	return n, s
+	return instances
 }
 
 // hold sets the state and the remaining lease, in ms, that the vrrp process reports.

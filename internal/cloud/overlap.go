@@ -26,9 +26,7 @@ type overlapOrder struct {
 	Instance string `json:"instance"`
 }
 
-func (u *unit) overlaps() bool {
-	return !slices.ContainsFunc(u.parts, func(p part) bool { return !p.Overlap })
-}
+func (u *unit) overlaps() bool { return u.mayOverlap.Load() }
 
 // beginOverlap asks the successor for an overlap. The move does not depend on it.
 func (s *Service) beginOverlap(ctx context.Context, u *unit, successor string) {

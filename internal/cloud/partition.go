@@ -109,9 +109,7 @@ func (u *unit) forgetAbsent() {
 	}
 }
 
-func (u *unit) isLeased() bool {
-	return slices.ContainsFunc(u.parts, func(p part) bool { return p.Quorum })
-}
+func (u *unit) isLeased() bool { return u.needsLease.Load() }
 
 // needsTraffic reports whether client traffic would be evidence now. Traffic from a time in which the
 // members reply says nothing about a partition.

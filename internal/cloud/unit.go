@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -32,6 +33,9 @@ type unit struct {
 	waiters    []chan error // for the result of a requested move
 	alarmed    string
 	moveErr    error // the error of the last move
+
+	// needsLease and mayOverlap are current, unlike Quorum and Overlap in parts. Moves read them without the mutex.
+	needsLease, mayOverlap atomic.Bool
 
 	created    time.Time
 	generation uint64 // Service.generation when it was created
@@ -156,13 +160,26 @@ func newUnit(all []Instance, backendOf func(*Instance) *backend) *unit {
 		cfg.Addresses = append(cfg.Addresses, all[n].Addresses...)
 		cfg.Steady = max(cfg.Steady, all[n].PreemptDelay)
 	}
-	cfg.Leased = u.isLeased()
 	u.machine = reassign.New(cfg)
+	u.setPolicy(all)
 	return u
 }
 
+// same reports whether two units differ at most in their fencing policy. The cluster changes that by itself,
+// which must not cancel a move.
 func (u *unit) same(o *unit) bool {
-	return slices.EqualFunc(u.parts, o.parts, func(a, b part) bool { return a.backend == b.backend && reflect.DeepEqual(a.Instance, b.Instance) })
+	return slices.EqualFunc(u.parts, o.parts, func(a, b part) bool {
+		a.Quorum, a.Overlap = b.Quorum, b.Overlap
+		return a.backend == b.backend && reflect.DeepEqual(a.Instance, b.Instance)
+	})
+}
+
+// setPolicy takes the fencing policy of the unit's instances. The caller holds the mutex.
+func (u *unit) setPolicy(all []Instance) {
+	u.needsLease.Store(slices.ContainsFunc(all, func(i Instance) bool { return i.Quorum }))
+	u.mayOverlap.Store(!slices.ContainsFunc(all, func(i Instance) bool { return !i.Overlap }))
+	u.overlapped = u.overlapped && u.overlaps()
+	u.machine.SetLeased(u.isLeased())
 }
 
 var errReplaced = errors.New("its configuration has changed meanwhile")

@@ -192,7 +192,6 @@ func TestAProgramMovesTheAddress(t *testing.T) {
 		c.start(m)
 	}
 	c.served("n1")
-	c.joined() // the start of the fence would cancel a planned move
 	c.cluster(c.node(1), "report the address as verified by the provider", func(s *statusOf) bool {
 		i := found(s)
 		return i != nil && i.Verified != nil && i.Verified.By == "exec"

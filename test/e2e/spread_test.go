@@ -296,7 +296,6 @@ func TestPoolOfCloudAddresses(t *testing.T) {
 		return i != nil && i.Owner == "n1" && len(i.Peers) == 2 && i.Peers[0].Node == i.Pool.Heir && i.Peers[0].EffectivePriority == 239
 	})
 	c.served("n1")
-	c.joined() // the start of the fence would cancel the move
 	c.mustRun(t, c.node(1), "maintenance on")
 	heir := c.reports(c.node(1).Host, fleetName, "to have another holder", func(i *status.Instance) bool { return i.Owner != "" && i.Owner != "n1" }).Owner
 	c.served(heir)

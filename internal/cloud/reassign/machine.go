@@ -37,7 +37,7 @@ type Config struct {
 	Pace      time.Duration // interval between reads when all is well
 	Steady    time.Duration // how long another member must be better before it gets the addresses
 	Switch    time.Duration // timeout for the provider to switch
-	Leased    bool          // a lease ensures that no other node holds
+	Leased    bool          // a lease ensures that no other node holds; see SetLeased
 }
 
 // Machine decides when to query the provider and when to move the addresses of one instance. It
@@ -145,6 +145,9 @@ func (m *Machine) Members(all []Member) {
 		m.losses = slices.DeleteFunc(m.losses, func(l loss) bool { return l.cause == silent })
 	}
 }
+
+// SetLeased follows a change of the fencing policy.
+func (m *Machine) SetLeased(on bool) { m.cfg.Leased = on }
 
 // Pause keeps the Machine from taking addresses back during maintenance. Afterwards it tries again
 // for those that it left with a foreign machine.
