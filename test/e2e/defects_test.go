@@ -89,7 +89,7 @@ func TestHarmlessWarningsPassTheCheck(t *testing.T) {
 // Other nodes show a node's startup error, also after its control process was replaced.
 func TestStartupErrorIsSeenByTheCluster(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{unfenced: true, advert: fast})
+	f := newFleet(t, fleetOptions{advert: fast})
 	m := f.node(2)
 	good := m.conf
 	m.conf += "include /etc/absent.conf\n"

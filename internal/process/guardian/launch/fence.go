@@ -73,10 +73,18 @@ func togglesStandalone(m *config.Mesh, running *guardian.Version) bool {
 	return m.Fault == "" && active.Fault == "" && m.Standalone != active.Standalone
 }
 
+// staysFenced reports whether a node that knows no agreed policy keeps the recorded policy quorum. Its data_dir
+// may be lost or damaged, and the other nodes still rely on it.
+func staysFenced(m *config.Mesh, f *configstore.Fence) bool {
+	return wasFenced(f) && (!m.NamesPolicy() || lostDataDir(m, f))
+}
+
+func wasFenced(f *configstore.Fence) bool { return f != nil && f.Fencing.Policy == config.PolicyQuorum }
+
 // lostDataDir reports whether a valid mesh.conf points away from the data_dir that has the policy
-// quorum, as it does after losing some lines. That policy stays until a cluster agrees on one.
+// quorum, as it does after losing some lines.
 func lostDataDir(m *config.Mesh, f *configstore.Fence) bool {
-	return f != nil && f.Fencing.Policy == config.PolicyQuorum && f.DataDir != m.DataDir
+	return wasFenced(f) && f.DataDir != m.DataDir
 }
 
 // recordFence updates the record for a configuration that is about to run.

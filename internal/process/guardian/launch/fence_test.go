@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/internal/process/guardian"
 	"github.com/keepmesh/keepmesh/internal/push/configstore"
 	"github.com/keepmesh/keepmesh/internal/util/wakeup"
@@ -123,6 +124,51 @@ func TestValidMeshFileAndQuorum(t *testing.T) {
 	n.write("mesh.conf", strings.Replace(relaxed, "127.0.0.1", "127.0.0.1.1", 1))
 	if n.start().Control.Fenced {
 		t.Error("the policy quorum came back after it was changed")
+	}
+}
+
+// agree records the cluster's policy, as the control process does.
+func (n *fencedNode) agree(policy string) {
+	err := configstore.In(n.dir + "/data").Update(func(j *configstore.Journal) error {
+		j.Policy = policy
+		return nil
+	})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func TestLostDataKeepsTheDefaultFence(t *testing.T) {
+	n := newFencedNode(t, "policy quorum")
+	n.write("mesh.conf", strings.Replace(n.meshText, "policy quorum", "", 1))
+	n.agree(config.PolicyQuorum)
+	n.start()
+	if err := os.RemoveAll(n.dir + "/data"); err != nil {
+		t.Fatal(err)
+	}
+	for start := range 2 {
+		if !n.start().Control.Fenced {
+			t.Errorf("the fence has ended at start %d", start+1)
+		}
+	}
+	n.agree(config.PolicyAvailability)
+	if n.start().Control.Fenced {
+		t.Error("the fence outlasts the cluster's decision")
+	}
+}
+
+func TestErrorsKeepTheirDirectoryWhenThePolicyChanges(t *testing.T) {
+	n := newFencedNode(t, "policy quorum")
+	n.write("keepalived.conf", "include /etc/absent.conf\n"+strings.Replace(instance, "%s", "", 1))
+	running, l := n.start(), n.loader()
+	defer l.awaitNothing()
+	n.agree(config.PolicyAvailability)
+	next, err := l.load(running)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(next.Mistakes, next.Control.Defects); next.Control.Fenced || !strings.Contains(got, n.dir+"/keepalived.conf:1") {
+		t.Errorf("fenced %t, with the errors %s", next.Control.Fenced, got)
 	}
 }
 

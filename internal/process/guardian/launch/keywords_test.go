@@ -198,6 +198,9 @@ func TestEachKeywordOfTheMeshReachesTheSettings(t *testing.T) {
 		if err := os.WriteFile(l.opt.MeshFile, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
+		if err := l.fences().Remove(); err != nil { // or the policy of an earlier example would stay
+			t.Fatal(err)
+		}
 		v, err := l.load(nil)
 		if err != nil {
 			t.Fatalf("%v in:\n%s", err, text)

@@ -49,7 +49,7 @@ func (l *loader) text(mesh *config.Mesh, node nodeNames, running *guardian.Versi
 	isSure := running != nil && running.Control.InForce.Alone != text.Mark.Alone
 	if (policyIsNew || isSure) && running.Control.InForce.Version == text.Mark.Version {
 		// The file may have changed, but no reload of it was requested.
-		text.Source = &running.Control.Bundle
+		text.Source = asLoaded(&running.Control.Bundle, text.Mark.Version)
 		return text, nil
 	}
 	if running != nil && running.Control.InForce.Version != text.Mark.Version {
@@ -77,7 +77,7 @@ func (l *loader) text(mesh *config.Mesh, node nodeNames, running *guardian.Versi
 func (l *loader) restoreOwnText(next *configstore.Text, j *configstore.Journal, running *settings.Control) {
 	isRollback := j.WentBack != nil && j.WentBack.Push == running.InForce.Trial
 	if isRollback && next.Mark.Version == 0 && l.beforeTrial != nil {
-		next.Source = l.beforeTrial
+		next.Source = asLoaded(l.beforeTrial, 0)
 	}
 	l.beforeTrial = nil
 	if running.InForce.Version == 0 && !running.Bundle.Empty() {
@@ -142,7 +142,7 @@ func (l *loader) agreedPolicy(mesh *config.Mesh, running *guardian.Version) (own
 	own = mesh.Fencing.Policy
 	agreed := l.journalPolicy(mesh)
 	if agreed == "" {
-		if lostDataDir(mesh, l.fences().Read()) {
+		if staysFenced(mesh, l.fences().Read()) {
 			mesh.Fencing.Policy = config.PolicyQuorum
 		}
 		return own, false
