@@ -268,7 +268,7 @@ func newFencedWorld(t *testing.T, seed uint64) *fencedWorld {
 		if hasSlowGroup {
 			durations[slowGroup] = 0
 		}
-		n.holder.SetShortDurations(n.id(), durations)
+		n.holder.SetGroupDurations(n.id(), durations)
 		n.snap = n.snapshot()
 		w.nodes = append(w.nodes, n)
 	}

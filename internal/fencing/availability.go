@@ -84,8 +84,6 @@ func (av *Availability) speed(in *instance) (own timing.Speed, slowedBy string) 
 
 func (av *Availability) isTimed(in *instance) bool { return in.pairing.timed }
 
-func (av *Availability) hasHeartbeat(in *instance) bool { return in.pairing.speed.IsTimed() }
-
 func (av *Availability) announceRelease(in *instance) { av.sendReleased(in) }
 
 func (av *Availability) electionTimers(*instance) (retry, replyTimeout time.Duration) { return 0, 0 }

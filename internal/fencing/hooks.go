@@ -47,7 +47,7 @@ func (h hooks) LinksChanged() {
 
 func (h hooks) SourceChanged(now vrrp.Instant, plain *speaker.Instance) {
 	s, in := h.s, h.s.instances.lookup(plain.ID)
-	s.lansStale = s.lansStale || in.policy.hasHeartbeat(in)
+	s.lansStale = true
 	s.Vetoes.updateSelf(now, in)
 }
 

@@ -92,6 +92,9 @@ func (s *Speaker) closePeerLink() {
 // Paths returns the status of each path to each member.
 func (s *Speaker) Paths() []PathStatus { return s.link.Paths() }
 
+// LANs returns the LANs of instances on which each member has been heard.
+func (s *Speaker) LANs() []peerlink.LANStatus { return s.link.LANs() }
+
 // Refused is like speaker.Speaker.Refused, but includes the datagrams of the peer link.
 func (s *Speaker) Refused() ([]speaker.Refusal, vrrp.Instant) {
 	onLAN, lastOnLAN := s.Speaker.Refused()
@@ -113,22 +116,22 @@ func (s *Speaker) serveExtraPorts() {
 	s.link.ServePorts(wanted)
 }
 
-// serveLANs makes the peer link listen on the LANs of the instances that may have short leases or polls.
+// serveLANs makes the peer link listen on the LANs of the instances, if leases or polls may travel there.
 func (s *Speaker) serveLANs() {
+	hasLeases := s.Quorum.hasGroups()
+	carriesVotes := hasLeases || s.Quorum.rehearsalEnd != 0
 	var sources []peerlink.Source
 	for _, in := range s.instances.all {
-		if in != nil && in.usesLANPath() {
+		if in != nil && in.hasLANPath() && (carriesVotes || in.pairing.speed.IsTimed()) {
 			sources = append(sources, peerlink.Source{Port: s.LAN.Port(in.dev()), Addr: in.Source})
 		}
 	}
-	s.link.ServeLANs(sources)
+	s.link.ServeLANs(sources, hasLeases)
 }
 
-// usesLANPath reports whether the instance has lease messages or polls for its LAN, and an address to send
-// them from.
-func (in *instance) usesLANPath() bool {
-	hasAddress := in.Source.IsValid() && !in.Source.IsLinkLocalUnicast()
-	return in.policy.hasHeartbeat(in) && hasAddress && !in.settings.UDP
+// hasLANPath reports whether the instance has a LAN, and an address to send datagrams from.
+func (in *instance) hasLANPath() bool {
+	return in.Source.IsValid() && !in.Source.IsLinkLocalUnicast() && !in.settings.UDP
 }
 
 // MemberWithMAC returns the name of the member that has a hardware address, or "".

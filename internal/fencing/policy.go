@@ -32,8 +32,6 @@ type policy interface {
 	speed(in *instance) (own timing.Speed, slowedBy string)
 	// isTimed reports whether all nodes have a timed speed for the unit.
 	isTimed(in *instance) bool
-	// hasHeartbeat reports whether the unit may have messages that are more frequent than its adverts.
-	hasHeartbeat(in *instance) bool
 
 	// announceRelease notifies the members that this node has released the addresses.
 	announceRelease(in *instance)

@@ -51,11 +51,13 @@ type Quorum struct {
 	vacancyCheckAt vrrp.Instant // see quorum_vacancy.go; 0: no lease seems free
 	lastHeartbeat  vrrp.Instant // when heartbeats were last sent; 0: they are off
 	lastPing       vrrp.Instant // when the voters were last pinged
-	rehearsalEnd   vrrp.Instant // see Rehearse
+	rehearsalEnd   vrrp.Instant // see Rehearse; 0: it has never been called
 	greetAt        vrrp.Instant // see quorum_greet.go; 0: no greeting is due
 	greetedAt      vrrp.Instant
-	replacedAt     vrrp.Instant // when another node last took over a lease of this one; 0: never
-	crashedBoot    uint64       // of a predecessor whose leases are still to be released; see ReleaseForCrashed
+	bindSilence    time.Duration // see quorum_bind.go; for how long a voter has contradicted this node; 0: none has
+	bindPorts      []string      // the physical ports of the bind addresses, while bindSilence is set
+	replacedAt     vrrp.Instant  // when another node last took over a lease of this one; 0: never
+	crashedBoot    uint64        // of a predecessor whose leases are still to be released; see ReleaseForCrashed
 }
 
 // quorumState is the Quorum's part of an instance.
@@ -74,6 +76,7 @@ type quorumPeer struct {
 	heardBoot  uint64              // the Boot of its last datagram; 0: it has not been heard
 	heardAt    vrrp.Instant        // when that datagram arrived
 	returnedAt vrrp.Instant        // when one last ended a silence
+	bindDoubt  bindDoubt
 }
 
 func (q *Quorum) isEnabled() bool { return q.holder != nil }
@@ -240,9 +243,6 @@ func (q *Quorum) askVoter(now vrrp.Instant, a *lease.Ask) {
 	pl := q.link
 	if p := pl.Peer(a.To); p != nil {
 		_ = pl.SendRequest(p, &a.Request)
-		if a.Request.Shortest() < q.long {
-			pl.RepeatOnLAN(p)
-		}
 		if !q.holder.Idle() { // an idle holder asks rarely, so a lost answer means nothing
 			q.absences.requestSent(now, a.To)
 		}
@@ -255,6 +255,7 @@ func (q *Quorum) won(g *leaseGroup, a *lease.Won) {
 		return
 	}
 	until, stay := q.ends(a)
+	g.stay = stay
 	q.resume(q.loop.Now(), g, until)
 	for _, in := range g.instances {
 		q.host.Leased(in.ID, until, a.New)
@@ -354,7 +355,7 @@ func (q *Quorum) release(released []vrrp.InstanceID) {
 		if stalled := g.until != 0 && now.Sub(g.until) > q.long; stalled {
 			q.replacedAt = now
 		}
-		g.heldUntil, g.resigned = now, g.until > now && !g.lapsed
+		g.heldUntil, g.resigned = now, g.leavesByChoice(now)
 		g.lapsed = false
 		q.watchVacancies(now)
 		g.until = 0
@@ -395,6 +396,7 @@ func (q *Quorum) handlePromise(now vrrp.Instant, p *peer, a *lease.Answer) {
 	}
 	p.ListensOnLAN = p.ListensOnLAN || a.Consent != lease.Unsupported
 	q.holder.Answered(now, p.Node, a)
+	q.watchBind(now, p, a)
 	for _, d := range q.holder.YieldToVoter(now, q.self, p.Node, a.Refused) {
 		q.denied(q.group(d.ID), d)
 	}

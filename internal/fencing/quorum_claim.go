@@ -14,6 +14,9 @@ func (q *Quorum) permit(now vrrp.Instant, in *instance, preempt bool, takeover *
 	switch g := in.leaseGroup; {
 	case g == nil:
 		q.router.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictNoQuorum})
+	case q.isCutOffFromClients(g):
+		g.verdict, g.text = verdictNoQuorum, "no quorum: "+cutOffText
+		q.router.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: g.verdict, Retry: q.long})
 	case g.claimDelay(now) > 0:
 		q.router.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictLeased, Retry: g.claimDelay(now)})
 	case q.holder.Has(g.id):

@@ -1,6 +1,7 @@
 package fencing
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -33,12 +34,10 @@ func (q *Quorum) isTimed(in *instance) bool {
 	return in.leaseGroup != nil && in.leaseGroup.speed.IsTimed()
 }
 
-func (q *Quorum) hasHeartbeat(in *instance) bool { return in.settings.Speed != timing.SpeedVRRP }
-
 // ownSpeed is the speed that this node needs, and gossips to the others.
 func (g *leaseGroup) ownSpeed() timing.Speed { return configuredSpeed(g.instances).With(g.scripts()) }
 
-// chooseDurations decides which short lease duration each group asks for, if any.
+// chooseDurations decides which lease duration each group asks for.
 func (q *Quorum) chooseDurations(now vrrp.Instant) {
 	node := timing.Node{Ability: q.ability, Long: q.long, Auto: q.autoDuration, HoldOnMeshLoss: q.holdOnMeshLoss}
 	hasOutsider := func(in *instance) bool { return in.Senders.HasOutsider(now, q.link.IsMemberSource) }
@@ -59,14 +58,14 @@ func (q *Quorum) chooseDurations(now vrrp.Instant) {
 			HasOutsider:     q.link.IsOpen() && !g.onlyMembers,
 			Longest:         max(g.ownSpeed().Lease(), other.Speed.Lease()),
 		})
-		durations[g.id] = g.short
+		durations[g.id] = cmp.Or(g.short, g.long)
 	}
 	for _, h := range q.handovers.pending {
 		if h.isDetached() {
 			durations[h.id] = h.short
 		}
 	}
-	q.holder.SetShortDurations(q.self, durations)
+	q.holder.SetGroupDurations(q.self, durations)
 }
 
 // HasOnlyMembers reports whether the instance needs a lease, and no router is known that would take

@@ -1,6 +1,7 @@
 package fencing
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -19,6 +20,9 @@ type leaseGroup struct {
 
 	// until is when the lease expires; 0: the group has none, or one without an end.
 	until vrrp.Instant
+	// stay is when the Router steps down without another Permit; 0: unknown or never. A renewal can move
+	// until a little beyond it.
+	stay vrrp.Instant
 	// won is set from when a lease is granted until the Router has received the Permit.
 	won bool
 	// unleased is set if a reload moved an instance under the quorum policy while it held its
@@ -53,6 +57,7 @@ type leaseGroup struct {
 	slowedBy string        // the name of that node; empty: this one
 	short    time.Duration // the short lease duration to ask for; 0: only the long one
 	brake    timing.Brake  // why short is 0
+	long     time.Duration // the duration that matches the VRRP timers of its fastest instance
 
 	onlyMembers bool // no router outside the mesh has advertised an instance
 }
@@ -88,15 +93,16 @@ func (q *Quorum) assignGroups(now vrrp.Instant) {
 			g.addresses = append(g.addresses, number)
 			belongs[number] = g.id
 		}
-		if shortest == 0 || in.Config.AdvertInterval < shortest {
-			shortest = in.Config.AdvertInterval
-		}
+		long := timing.LongDuration(in.Config.AdvertInterval)
+		g.long = min(cmp.Or(g.long, long), long)
+		shortest = min(cmp.Or(shortest, long), long)
 	}
 	q.detachHandovers(now, next, belongs)
 	q.holder.Regroup(belongs)
 	q.dropLeases(now, next)
 	q.groups = next
-	q.long = timing.LongDuration(shortest)
+	q.lansStale = true
+	q.long = cmp.Or(shortest, timing.MinLongDuration)
 	q.durationsStale = true
 	q.holder.SetDuration(q.longToRequest())
 	q.holder.Measure(len(groupOf) > 0)
@@ -169,6 +175,11 @@ func (q *Quorum) continueHolding(now vrrp.Instant, g, previous *leaseGroup) {
 	if !q.standalone { // that mode may be ending because another node holds
 		g.graceEnd = vrrp.Earliest(g.graceEnd, now.Add(firstClaimGrace))
 	}
+}
+
+// leavesByChoice reports whether a group that releases its addresses now could have kept them.
+func (g *leaseGroup) leavesByChoice(now vrrp.Instant) bool {
+	return g.until != 0 && vrrp.Earliest(g.until, g.stay) > now && !g.lapsed
 }
 
 // holds reports whether any of the group's addresses are in the kernel.

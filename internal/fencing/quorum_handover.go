@@ -81,7 +81,7 @@ func (q *Quorum) needsHandover(in *instance) bool {
 func (q *Quorum) beginHandover(now vrrp.Instant, in *instance) {
 	g := in.leaseGroup
 	if !g.returning() {
-		h := &handover{id: g.id, short: g.short, since: now, resigned: g.until > now && !g.lapsed, blocked: []*leaseGroup{g}}
+		h := &handover{id: g.id, short: g.short, since: now, resigned: g.leavesByChoice(now), blocked: []*leaseGroup{g}}
 		g.handovers = []*handover{h}
 		q.handovers.add(now, h)
 	}

@@ -34,7 +34,6 @@ func (q *Quorum) sendHeartbeats(now vrrp.Instant, renews bool) {
 		}
 		_ = q.link.SendRequest(p, &r)
 		if short {
-			q.link.RepeatOnLAN(p)
 			q.lastHeartbeat = now
 		}
 	}
@@ -46,7 +45,6 @@ func (q *Quorum) announceEndOfRenewals() {
 		r := q.holder.Heartbeat()
 		r.Duration, r.UrgentDuration = lease.MaxDuration, 0
 		_ = q.link.SendRequest(p, &r)
-		q.link.RepeatOnLAN(p)
 	}
 }
 

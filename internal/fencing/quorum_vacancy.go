@@ -114,14 +114,16 @@ func (q *Quorum) noteFreed(now vrrp.Instant, g *leaseGroup, p *peer) {
 	q.watchVacancies(now)
 }
 
-// lacksHolder reports whether a group with a short lease has had a holder, and the adverts show none now.
+// lacksHolder reports whether a group has had a holder, and the adverts show none now. Without a short
+// lease, only the last holder may act on that before its VRRP timer expires.
 func (q *Quorum) lacksHolder(now vrrp.Instant, g *leaseGroup) bool {
-	if g.short == 0 || len(g.addresses) == 0 || !g.canInherit() {
+	hasShortLease := g.short != 0 && g.canInherit()
+	if (!hasShortLease && g.heldUntil == 0) || len(g.addresses) == 0 || !g.isPlainBackup() {
 		return false
 	}
 	history := g.instances[0].history()
 	history.HeldUntil = g.heldUntil
-	return history.LacksHolder(now, g.resigned)
+	return (hasShortLease || history.HeldLast()) && history.LacksHolder(now, g.resigned)
 }
 
 // checkVacancies claims the leases that have been free for long enough.

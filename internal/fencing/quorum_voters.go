@@ -38,9 +38,10 @@ func (q *Quorum) PingVoters() {
 // rehearsalTime is how long Rehearsed has the result of Rehearse.
 const rehearsalTime = 3 * time.Second
 
-// Rehearse pings the voters, even if no lease is in use.
+// Rehearse pings the voters, even if no lease is in use. From then on the peer link also listens on the LANs.
 func (q *Quorum) Rehearse() {
 	if now := q.loop.Now(); q.isEnabled() {
+		q.lansStale = q.lansStale || q.rehearsalEnd == 0
 		q.rehearsalEnd = now.Add(rehearsalTime)
 		q.ping(now)
 	}

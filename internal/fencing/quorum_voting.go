@@ -27,7 +27,6 @@ func (q *Quorum) leave() {
 		}
 		if boot != 0 {
 			_ = pl.SendPromise(p, &answer)
-			pl.RepeatOnLAN(p)
 		}
 	}
 }
@@ -56,6 +55,7 @@ func (q *Quorum) handleRequest(now vrrp.Instant, p *peer, r *lease.Request) {
 	}
 	if answer, ok := q.vote(now, p.Node, r); ok {
 		answer.Consent = lease.Agrees
+		answer.HearsMajority = answer.Session != 0 && q.hearsMajorityAtBind(now)
 		p.State.holder.Boot = r.Boot
 		if !r.IsPing() {
 			q.renewedBy(now, p, r)
@@ -63,9 +63,6 @@ func (q *Quorum) handleRequest(now vrrp.Instant, p *peer, r *lease.Request) {
 		q.noteReleases(now, p, r.Releases)
 		q.contest(now, p.Node, r.Claims, answer.Refused)
 		_ = q.link.SendPromise(p, &answer)
-		if r.Shortest() < q.long {
-			q.link.RepeatOnLAN(p)
-		}
 		if r.Shortest() < q.long && !r.IsPing() {
 			q.watchLAN(now, p, r.Shortest(), vrrp.Backup)
 		}

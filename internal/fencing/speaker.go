@@ -71,9 +71,6 @@ type Speaker struct {
 	Guard        *Guard
 	LAN          *LAN
 
-	// lansStale is set when addresses of this node or of its peers have changed.
-	lansStale bool
-
 	// Reused events, so that the steady state does not allocate.
 	vetoAdvert veto.Advert
 	advertSent veto.AdvertSent
@@ -81,6 +78,9 @@ type Speaker struct {
 
 // shared is what all parts of a Speaker work with. It has no rules.
 type shared struct {
+	// lansStale is set when the peer link may have to listen on other LANs.
+	lansStale bool
+
 	router    *speaker.Speaker // plain VRRP
 	loop      *speaker.Loop
 	host      Host

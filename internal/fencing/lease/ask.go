@@ -162,12 +162,12 @@ func (h *Holder) forgetOldRequests(now vrrp.Instant, n int) {
 func (h *Holder) send(now vrrp.Instant, n int, claims, freed []*part) {
 	v := h.voters[n]
 	urgent, rest := h.urgent.duration, h.rest.duration
-	switch { // a voter gets two durations only once it is known to support them
+	switch { // a voter gets a short duration beside the long one only while it replies
 	case v.id == h.self:
 	case v.votesAt != 0: // it has granted nothing yet, and needs to know when to expect the next request
 		rest = urgent
 	case h.isAway(now, v) || v.consent == Unsupported:
-		urgent = rest
+		urgent = max(urgent, min(rest, h.longDuration))
 	}
 	v.lastRequest = now
 	v.contact.noteRequest(now)

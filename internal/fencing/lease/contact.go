@@ -147,7 +147,7 @@ func (h *Holder) ping(now vrrp.Instant, requested bool) {
 	}
 }
 
-// sendPing pings a voter. A short duration makes the ping take the paths of short leases.
+// sendPing pings a voter.
 func (h *Holder) sendPing(now vrrp.Instant, v *voter, duration time.Duration) {
 	v.contact.noteRequest(now)
 	h.out = append(h.out, &Ask{To: v.id, Request: Request{Boot: h.Boot(), Round: h.grants.NextRound(), Duration: duration}})

@@ -52,8 +52,8 @@ func (h *Holder) Duration(id ID) (time.Duration, Reason) {
 	w := &h.short
 	t := h.choiceFor(w.isUrgent(id))
 	switch {
-	case w.byGroup[id] == 0:
-		return max(h.longDuration, h.rest.duration), NotRequested
+	case w.byGroup[id] == 0 || w.isSlow(w.byGroup[id]):
+		return max(h.longDuration, w.byGroup[id], t.duration), NotRequested
 	case w.rest == 0 && !w.isUrgent(id):
 		return t.duration, Shared
 	}
@@ -73,11 +73,15 @@ func (h *Holder) Shortest() time.Duration { return h.urgent.duration }
 // that was requested.
 func (h *Holder) chooseDurations(now vrrp.Instant) {
 	rest := h.choose(now, h.short.rest)
+	urgent := rest
+	if h.short.isSlow(h.short.rest) {
+		rest.duration = min(h.short.slow, MaxDuration)
+	}
 	if h.prolongNext {
 		rest = choice{MaxDuration, NotRequested}
+		urgent = rest
 		h.keepUntil = now.Add(Promise(MaxDuration))
 	}
-	urgent := rest
 	if w := &h.short; w.urgent != 0 && w.urgent != w.rest && !h.prolongUrgent {
 		urgent = h.choose(now, w.urgent)
 		urgent.duration = min(urgent.duration, rest.duration)

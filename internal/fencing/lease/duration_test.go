@@ -21,7 +21,7 @@ func quietly(voters int, trip func(to NodeID) time.Duration) (perTerm, changes i
 		ids[n] = NodeID{byte(n + 1)}
 	}
 	h.SetVoters(1, ids)
-	h.SetShortDurations(one, map[ID]time.Duration{1: 300 * time.Millisecond})
+	h.SetGroupDurations(one, map[ID]time.Duration{1: 300 * time.Millisecond})
 	h.Claim(begin, 1, []Address{5}, 9, 0, false)
 	type answer struct {
 		at   vrrp.Instant

@@ -74,7 +74,7 @@ type Holder struct {
 	stopping    bool         // the next Flush is the last chance to send the releases
 
 	longDuration  time.Duration  // see SetDuration
-	short         shortDurations // see SetShortDurations
+	short         groupDurations // see SetGroupDurations
 	prolongNext   bool           // see Prolong
 	prolongUrgent bool           // see ProlongGroup
 	keepUntil     vrrp.Instant   // others may rely on the long leases until then; see giveBackTails
@@ -216,7 +216,7 @@ func (h *Holder) Boot() uint64 { return h.grants.Boot() }
 // Set returns the version of the voter set in use.
 func (h *Holder) Set() uint64 { return h.grants.Set() }
 
-// SetDuration sets the long lease duration, which applies whenever a short one does not. It is capped
+// SetDuration sets the long lease duration, which applies whenever a group's own does not. It is capped
 // at MaxDuration.
 func (h *Holder) SetDuration(d time.Duration) { h.longDuration = min(d, MaxDuration) }
 
@@ -265,6 +265,11 @@ func (h *Holder) majorityIs(is func(*voter) bool) bool {
 		}
 	}
 	return count >= h.majority()
+}
+
+// IsMajority reports whether a condition holds for a majority of the voters.
+func (h *Holder) IsMajority(is func(NodeID) bool) bool {
+	return h.majorityIs(func(v *voter) bool { return is(v.id) })
 }
 
 func (h *Holder) find(id ID) (int, bool) {
@@ -556,7 +561,7 @@ func (h *Holder) evaluateGroups(now vrrp.Instant) {
 		}
 	}
 	if h.steady = h.steadyMask(); h.steady != 0 {
-		h.reportedStay, h.reportedEnd = h.stay(h.steady), h.grants.CommonSupport()
+		h.reportedStay, h.reportedEnd = h.stay(h.steady, true), h.grants.CommonSupport()
 	}
 }
 

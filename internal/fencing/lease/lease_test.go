@@ -411,7 +411,7 @@ func TestAddedAddressIsWaitedFor(t *testing.T) {
 func TestAVoterThatLeavesKeepsItsPromises(t *testing.T) {
 	voters := map[NodeID]*Voter{one: voting(), two: voting(), three: voting()}
 	j := newJury(one, voters)
-	j.SetShortDurations(one, map[ID]time.Duration{1: 300 * time.Millisecond})
+	j.SetGroupDurations(one, map[ID]time.Duration{1: 300 * time.Millisecond})
 	j.hold(begin)
 	now := begin
 	for range 10 {

@@ -13,7 +13,7 @@ func TestBriefLapseKeepsHeldAddressesWhileAnAddedOneIsPending(t *testing.T) {
 	other.Claim(begin, 1, []Address{6}, 1, 0, false)
 	other.flush(begin)
 	j := newJury(one, voters)
-	j.SetShortDurations(one, map[ID]time.Duration{1: 300 * time.Millisecond})
+	j.SetGroupDurations(one, map[ID]time.Duration{1: 300 * time.Millisecond})
 	j.hold(begin)
 	j.Claim(begin, 1, []Address{5, 6}, 9, 0, false)
 	j.flush(begin)

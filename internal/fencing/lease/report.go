@@ -18,7 +18,7 @@ func worthReporting(current, reported vrrp.Instant, duration time.Duration) bool
 
 // currentLease returns the lease that the grants of a group's held addresses support now.
 func (h *Holder) currentLease(e *group) Won {
-	return Won{ID: e.id, Epoch: e.epoch, Until: h.support(e, false), Stay: h.stay(e.grantedHeld())}
+	return Won{ID: e.id, Epoch: e.epoch, Until: h.support(e, false), Stay: h.stay(e.grantedHeld(), e.urgent)}
 }
 
 // report emits Won for a group.
@@ -48,7 +48,7 @@ func (h *Holder) reportRenewal() bool {
 		return false
 	}
 	until := h.grants.CommonSupport()
-	if h.stay(h.steady).Sub(h.reportedStay) >= h.longDuration/Renewals || until.Rest.Sub(h.reportedEnd.Rest) >= h.longDuration/Renewals {
+	if h.stay(h.steady, true).Sub(h.reportedStay) >= h.longDuration/Renewals || until.Rest.Sub(h.reportedEnd.Rest) >= h.longDuration/Renewals {
 		return false // time for another Won for each group
 	}
 	if worthReporting(until.Urgent, h.reportedEnd.Urgent, h.urgent.duration) ||
@@ -81,8 +81,8 @@ func (h *Holder) steadyMask() uint32 {
 
 // stay returns when a majority will not have answered for the long duration. Until then an expired
 // lease may still be renewed.
-func (h *Holder) stay(mask uint32) vrrp.Instant {
+func (h *Holder) stay(mask uint32, isUrgent bool) vrrp.Instant {
 	return h.grants.MajorityOf(mask, func(n int) vrrp.Instant {
-		return max(h.grants.Until(n).Rest, h.voters[n].roundAt.Add(h.longDuration))
+		return max(h.grants.Until(n).Of(isUrgent), h.voters[n].roundAt.Add(h.longDuration))
 	})
 }

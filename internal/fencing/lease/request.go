@@ -89,6 +89,9 @@ type Answer struct {
 	Consent Consent
 	Tail    Tail
 	Refused []Refusal
+	// HearsMajority says that the voter's node hears a majority of the voters at its bind address. Only a
+	// promise carries it, and this package ignores it.
+	HearsMajority bool
 }
 
 // Refusal is a claim that was not granted.

@@ -31,7 +31,7 @@ func newTailed(t *testing.T) *tailed {
 	x.SetDuration(term)
 	x.Claim(begin, 0, []Address{1}, 1, 100, false)
 	x.run(t, 10*time.Millisecond)
-	x.SetShortDurations(one, map[ID]time.Duration{0: quick})
+	x.SetGroupDurations(one, map[ID]time.Duration{0: quick})
 	return x
 }
 
@@ -110,11 +110,11 @@ func TestProlongedLeaseIsNotGivenBack(t *testing.T) {
 func TestLateAnswersDoNotRestoreTheTail(t *testing.T) {
 	for name, delay := range map[string]func(*tailed){
 		"to a long request": func(x *tailed) {
-			x.SetShortDurations(one, nil)
+			x.SetGroupDurations(one, nil)
 			x.hold = func(*Answer) bool { return true }
 			x.run(t, term/Renewals)
 			x.hold = func(*Answer) bool { return false }
-			x.SetShortDurations(one, map[ID]time.Duration{0: quick})
+			x.SetGroupDurations(one, map[ID]time.Duration{0: quick})
 		},
 		"of leaving voters": func(x *tailed) {
 			x.run(t, 50*time.Millisecond)
@@ -184,7 +184,7 @@ func TestVoterThatBeginsToVoteIsAlwaysSentTheShortDuration(t *testing.T) {
 	x.voters[NodeID{4}], x.voters[NodeID{5}] = voting(), NewVoter(make(Memory, MemoryWords), 8, x.now)
 	x.voters[NodeID{5}].Heard(1)
 	x.SetVoters(1, []NodeID{one, two, three, {4}, {5}})
-	x.SetShortDurations(one, map[ID]time.Duration{0: quick, 1: 0})
+	x.SetGroupDurations(one, map[ID]time.Duration{0: quick, 1: 0})
 	x.Claim(x.now, 1, []Address{2}, 1, 100, false)
 	x.run(t, time.Second)
 	x.edit = func(r *Request) {
@@ -231,7 +231,7 @@ func TestInheritedLeaseIsNotGivenBackAtOnce(t *testing.T) {
 	saved, want := x.Save(), x.promised()
 	x.Holder = NewHolder(2)
 	x.SetDuration(term)
-	x.SetShortDurations(one, map[ID]time.Duration{0: quick})
+	x.SetGroupDurations(one, map[ID]time.Duration{0: quick})
 	x.Inherit(x.now, &saved, map[Address]ID{1: 0})
 	x.run(t, inheritedFor*9/10)
 	if got := x.promised(); got < want {

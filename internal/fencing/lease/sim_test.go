@@ -162,7 +162,7 @@ func (s *sim) hurry(n *simNode) {
 	if s.urgent {
 		terms[0], terms[10] = s.quick*time.Duration(s.rnd.IntN(3)), s.quick*time.Duration(s.rnd.IntN(3))
 	}
-	n.holder.SetShortDurations(n.id, terms)
+	n.holder.SetGroupDurations(n.id, terms)
 }
 
 // sendVoters gives a node the set of voters that the cluster has agreed on.

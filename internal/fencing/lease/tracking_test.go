@@ -18,7 +18,7 @@ func withThreeGroups(t *testing.T, short time.Duration) *tailed {
 }
 
 func (x *tailed) setShortDuration(short time.Duration) {
-	x.SetShortDurations(one, map[ID]time.Duration{0: short, 1: quick, 2: 0})
+	x.SetGroupDurations(one, map[ID]time.Duration{0: short, 1: quick, 2: 0})
 }
 
 // A reload gives a group the long duration, and the process restarts before a voter has heard of it.
@@ -60,6 +60,6 @@ func TestDeafHolderKeepsTheLeaseOfARegroupedAddress(t *testing.T) {
 	x.until = long.Until
 	x.hold = func(*Answer) bool { return true }
 	x.Regroup(map[Address]ID{1: 3})
-	x.SetShortDurations(one, map[ID]time.Duration{1: quick, 2: 0, 3: quick})
+	x.SetGroupDurations(one, map[ID]time.Duration{1: quick, 2: 0, 3: quick})
 	x.run(t, 2*quick) // fails if the lease outlasts the promises
 }

@@ -1,6 +1,9 @@
 package lease
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -72,11 +75,11 @@ func (v *Voter) markUrgent(t holderRecord, c *Claim, promised vrrp.Instant) {
 	}
 }
 
-// shortDurations holds the lease durations that a Holder uses while another node could take over
-// early. A duration of 0 stands for the long one.
-type shortDurations struct {
+// groupDurations holds the lease durations that the groups ask for. A duration of 0 stands for the long one.
+type groupDurations struct {
 	byGroup  map[ID]time.Duration // includes groups that are not claimed
-	shortest time.Duration        // the shortest nonzero value in byGroup
+	shortest time.Duration        // the shortest value in byGroup that is less than the long one
+	slow     time.Duration        // the value in byGroup that exceeds the long one
 	mixed    bool                 // the values in byGroup differ
 
 	// classified is set while urgent and rest match the groups that are claimed or held.
@@ -85,14 +88,26 @@ type shortDurations struct {
 	rest       time.Duration
 }
 
-// SetShortDurations sets the short lease duration of every group that may be claimed, or 0 for a
-// group that has none. If the durations differ, the groups with the shortest are urgent, and all
-// others share the longest of theirs.
-func (h *Holder) SetShortDurations(self NodeID, durations map[ID]time.Duration) {
-	w := shortDurations{byGroup: durations}
+// SetGroupDurations sets the lease duration of every group that may be claimed, or 0 for the long one.
+// It keeps and changes the map. A short duration applies only while another node could take over early.
+//
+// A request has two durations. If those suffice, each group gets its own, and the faster groups are
+// urgent. Otherwise no group gets more than the long one, the groups with the shortest are urgent, and
+// all others share the longest of theirs.
+func (h *Holder) SetGroupDurations(self NodeID, durations map[ID]time.Duration) {
+	w := groupDurations{byGroup: durations}
+	distinct := map[time.Duration]bool{}
 	for _, d := range durations {
-		if d > 0 && (w.shortest == 0 || d < w.shortest) {
-			w.shortest = d
+		distinct[cmp.Or(d, h.longDuration)] = true
+	}
+	if all := slices.Sorted(maps.Keys(distinct)); len(all) == 2 && all[0] <= h.longDuration && all[1] > h.longDuration {
+		w.slow = all[1]
+	}
+	for id, d := range durations {
+		if d > 0 && d < h.longDuration {
+			w.shortest = min(cmp.Or(w.shortest, d), d)
+		} else if d != w.slow {
+			durations[id] = 0
 		}
 	}
 	for _, d := range durations {
@@ -102,9 +117,12 @@ func (h *Holder) SetShortDurations(self NodeID, durations map[ID]time.Duration) 
 }
 
 // isUrgent reports whether a group is urgent. The result does not depend on which groups are held.
-func (w *shortDurations) isUrgent(id ID) bool { return w.mixed && w.byGroup[id] == w.shortest }
+func (w *groupDurations) isUrgent(id ID) bool { return w.mixed && w.byGroup[id] == w.shortest }
 
-// classifyGroups computes the short durations for the groups that are claimed or held. An address
+// isSlow reports whether a duration is the one that exceeds the long one.
+func (w *groupDurations) isSlow(d time.Duration) bool { return d != 0 && d == w.slow }
+
+// classifyGroups computes the two durations for the groups that are claimed or held. An address
 // whose urgency has changed is claimed again, and earlier answers do not count for it.
 func (h *Holder) classifyGroups() {
 	w := &h.short
@@ -113,8 +131,8 @@ func (h *Holder) classifyGroups() {
 		switch e.urgent = w.isUrgent(e.id); {
 		case e.urgent:
 			w.urgent = w.shortest
-		case w.byGroup[e.id] == 0:
-			w.rest = 0
+		case w.byGroup[e.id] == 0 || w.isSlow(w.byGroup[e.id]):
+			w.rest = w.byGroup[e.id]
 		case w.rest != 0:
 			w.rest = max(w.rest, w.byGroup[e.id])
 		}

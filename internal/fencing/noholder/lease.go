@@ -9,7 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// Lease is what a backup knows about a short lease that may be free. The zero value knows nothing.
+// Lease is what a backup knows about a lease that may be free. The zero value knows nothing.
 type Lease struct {
 	since       vrrp.Instant // since when it is free and a majority is heard; 0: it is not
 	recoveredAt vrrp.Instant // when this node last left FAULT

@@ -4,7 +4,7 @@
 // A datagram is sealed once, and sent on each path to its receiver:
 //
 //	one or two bind addresses     every message
-//	the LANs of instances         copies of lease messages and polls (lan.go)
+//	the LANs of instances         copies, mainly of lease messages and polls (lan.go)
 //	extra ports                   the instances with advert_transport udp PORT
 //
 // Queries and answers carry four protocols, which the top bits of their nonces tell apart:

@@ -4,13 +4,17 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/keepmesh/keepmesh/internal/fencing/lease"
+	"github.com/keepmesh/keepmesh/internal/fencing/wire"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// The messages of short leases are also sent on the LAN of their instances, as if it were another
-// bind address. A separate mesh network may fail while clients still reach the holder, and that
-// must not cost it the lease. Each datagram is sealed once, and the second copy is dropped as a
-// replay. Only members that are known to listen on the LAN get such copies.
+// Lease messages are also sent on the LANs of the instances, as if those were further bind addresses.
+// The mesh network may fail while clients still reach the holder, and that must not cost it the lease.
+// Each datagram is sealed once, and the later copies are dropped as replays.
+//
+// A node with leases copies its other messages too, except adverts. Otherwise a holder whose port is
+// dead would renew its lease over another LAN, and never hear the complaints of its backups.
 
 // maxLANs bounds the LANs that are used, since each gets a copy of every renewal and there may be
 // hundreds of VLANs. All nodes choose the same ones, those with the lowest addresses.
@@ -28,11 +32,12 @@ type Source struct {
 	Addr netip.Addr
 }
 
-// ServeLANs listens on the source addresses of the instances that may have short leases or polls.
-func (l *Link[S]) ServeLANs(sources []Source) {
+// ServeLANs listens on the source addresses of instances. hasLeases is set if any instance needs a lease.
+func (l *Link[S]) ServeLANs(sources []Source, hasLeases bool) {
 	if !l.IsOpen() {
 		return
 	}
+	l.hasLeases = hasLeases
 	port := l.Binds[0].Port()
 	// Use one LAN per physical port, because the kernel sends ARP for each peer on each LAN.
 	lowest := map[string]netip.Addr{}
@@ -59,7 +64,7 @@ func (l *Link[S]) ServeLANs(sources []Source) {
 		if slices.ContainsFunc(l.lans, func(p *udpPath) bool { return p.addr == at }) {
 			continue
 		}
-		if err := l.listen(&l.lans, &udpPath{addr: at, lan: true, dev: devs[at]}); err != nil {
+		if err := l.listen(&l.lans, &udpPath{addr: at, lan: true, dev: devs[at], heardFrom: map[lease.NodeID]vrrp.Instant{}}); err != nil {
 			l.log.Debug("cannot listen for leases on the LAN", "addr", at, "err", err)
 		}
 	}
@@ -88,14 +93,44 @@ func (l *Link[S]) lanRoutesTo(p *Peer[S]) (out []lanRoute) {
 	return out
 }
 
-// RepeatOnLAN sends the last datagram again on each LAN that is shared with the peer.
+// isCopiedToLANs reports whether all messages of a type also travel on the LANs.
+func (l *Link[S]) isCopiedToLANs(t wire.Type) bool {
+	isLease := t == wire.TypeRequest || t == wire.TypePromise
+	isAdvert := t == wire.TypeAdvert || t == wire.TypePacket
+	return isLease || (l.hasLeases && !isAdvert)
+}
+
+// RepeatOnLAN sends the last datagram again on each LAN that is shared with the peer, unless it has been
+// sent there, or the peer is not known to listen.
 func (l *Link[S]) RepeatOnLAN(p *Peer[S]) {
-	if !p.ListensOnLAN {
-		return
+	if p.ListensOnLAN && !l.isCopiedToLANs(l.out.Type) {
+		l.writeToLANs(p)
 	}
+}
+
+func (l *Link[S]) writeToLANs(p *Peer[S]) {
 	for _, route := range p.lanRoutes {
 		_ = l.write(route.path, route.to)
 	}
+}
+
+// LANStatus says when a member was last heard on the LAN of a physical port.
+type LANStatus struct {
+	Name string // of the member
+	Port string
+	At   vrrp.Instant
+}
+
+// LANs returns the LANs on which each member has been heard, other than at a bind address.
+func (l *Link[S]) LANs() (out []LANStatus) {
+	for _, p := range l.all {
+		for _, path := range l.lans {
+			if at := path.heardFrom[p.Node]; at != 0 {
+				out = append(out, LANStatus{Name: p.Name, Port: path.dev, At: at})
+			}
+		}
+	}
+	return out
 }
 
 // HeardOnLAN returns when a member was last heard on the LAN of a physical port. It returns false if the

@@ -68,6 +68,7 @@ type session[S any] struct {
 	peers []*Peer[S] // the members that have instances
 	all   []*Peer[S] // peers, followed by the witnesses
 
+	hasLeases  bool   // see ServeLANs
 	unopened   uint64 // datagrams in a member's name that could not be opened
 	pings      pings
 	lanSilence lanSilence

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -45,6 +46,19 @@ func (l *Link[S]) watchPaths(now vrrp.Instant, p *Peer[S], path *udpPath) {
 		l.handler.PathChanged(reasoncode.PathDown, fmt.Sprintf("one of two paths is down: datagrams from %s do not arrive at %s, only at %s",
 			p.Name, l.Binds[1-path.bind].Addr(), path.addr.Addr()))
 	}
+}
+
+// HeardAtBind returns when the peer was last heard at a bind address, or 0.
+func (p *Peer[S]) HeardAtBind() vrrp.Instant { return max(p.paths[0].at, p.paths[1].at) }
+
+// BindDevs returns the interfaces that have a bind address.
+func (l *Link[S]) BindDevs() (devs []string) {
+	for dev, link := range l.links {
+		if slices.ContainsFunc(l.Binds, func(bind netip.AddrPort) bool { return slices.Contains(link.Own, bind.Addr().WithZone("")) }) {
+			devs = append(devs, dev)
+		}
+	}
+	return devs
 }
 
 // PathStatus says when a member was last heard at one of this node's bind addresses.

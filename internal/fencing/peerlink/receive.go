@@ -115,7 +115,7 @@ func (l *Link[S]) notePath(now vrrp.Instant, p *Peer[S], path *udpPath) {
 		if now.Sub(path.heardAt) > timing.QuickDuration/2 {
 			l.handler.LANResumed(now, path.dev, path.heardAt)
 		}
-		path.heardAt = now
+		path.heardAt, path.heardFrom[p.Node] = now, now
 		return // this is no evidence that the mesh network works
 	}
 	if wasIsolated := l.pings.heard(now); wasIsolated {

@@ -85,7 +85,7 @@ func (l *Link[S]) path(n int, to netip.Addr, extra uint16) *udpPath {
 var errNoPath = errors.New("no node of the cluster is reachable by UDP")
 
 // sendTo seals l.out once, and sends it to the peer on every path, using the extra port unless
-// that is 0. It fails only if no path has accepted the datagram.
+// that is 0. It fails only if no bind address has accepted the datagram.
 func (l *Link[S]) sendTo(p *Peer[S], extra uint16) error {
 	if p == nil {
 		return errNoMember
@@ -108,6 +108,9 @@ func (l *Link[S]) sendTo(p *Peer[S], extra uint16) error {
 		if failed := l.write(path, to); failed == nil || err != nil {
 			err = failed
 		}
+	}
+	if extra == 0 && l.isCopiedToLANs(l.out.Type) {
+		l.writeToLANs(p)
 	}
 	return err
 }

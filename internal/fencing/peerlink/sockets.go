@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/internal/fencing/lease"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
@@ -23,12 +24,14 @@ type udpPath struct {
 	// extra is the port that an instance has asked for (advert_transport udp PORT), or 0 for the
 	// link's own port.
 	extra uint16
-	// lan is set for a socket on the LAN of instances, which is no bind address and carries only leases.
+	// lan is set for a socket on the LAN of instances, which is no bind address.
 	lan bool
 	// dev is the physical port of such a socket, and heardAt when a member was last heard on it.
 	dev     string
 	heardAt vrrp.Instant
-	closed  bool
+	// heardFrom has that time for each member.
+	heardFrom map[lease.NodeID]vrrp.Instant
+	closed    bool
 }
 
 // openPaths opens a socket on every bind address. One that works is enough; other errors are

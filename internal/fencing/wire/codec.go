@@ -163,6 +163,9 @@ func (c *codec) request(r *lease.Request) {
 // tailShift is the position of the two bits of Answer.Tail in the number that has the Consent.
 const tailShift = 9
 
+// hearsMajority is the bit of lease.Answer.HearsMajority, above those of its Tail.
+const hearsMajority = 4 << tailShift
+
 func (c *codec) promise(a *lease.Answer) {
 	number(c, 8, &a.Boot)
 	number(c, 8, &a.Round)
@@ -174,11 +177,15 @@ func (c *codec) promise(a *lease.Answer) {
 			wait |= readsBrief
 		}
 		wait |= time.Duration(a.Tail) << tailShift
+		if a.HearsMajority {
+			wait |= hearsMajority
+		}
 	}
 	if c.duration(&wait); c.reads {
 		if a.Wait, a.Consent, a.Tail = wait, lease.Unsupported, lease.TailUnknown; a.Session != 0 {
 			a.Wait, a.Consent, a.Tail = 0, lease.Consent(wait), lease.Tail(wait>>tailShift&3)
 		}
+		a.HearsMajority = a.Session != 0 && wait&hearsMajority != 0
 	}
 	list(c, &a.Refused, lease.MaxClaims)
 	for i := range a.Refused {

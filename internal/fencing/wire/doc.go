@@ -34,7 +34,7 @@
 // Request and Promise, of package lease, concern two nodes and no instance: they have no tag. Their
 // numbers have 8 bytes, in the order of the structures; lists are counted by a byte each, before
 // the first of them. A Promise has Wait, or with a Session Consent in its place and Tail in bits 9
-// and 10 of that number. Shorten is a last release, of the address [lease.Tails]. Held and Urgent
+// and 10 of that number, and HearsMajority in bit 11. Shorten is a last release, of the address [lease.Tails]. Held and Urgent
 // of a claim are bits 0 and 1 of one byte.
 // UrgentDuration is left out where it is 0. Those that repeat the last one are
 // brief: see brief.go.
