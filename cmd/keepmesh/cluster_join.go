@@ -24,6 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/cluster"
 	"github.com/keepmesh/keepmesh/internal/util/phrase"
 	"github.com/keepmesh/keepmesh/internal/util/setaside"
+	"github.com/keepmesh/keepmesh/internal/util/termtext"
 )
 
 const bothNetworksHelp = "\nIf the adverts have their own network, a new member without --bind uses both that and the clients'\n" +
@@ -160,6 +161,7 @@ func joinCommand() *cobra.Command {
 			"it issued the token.\n" +
 			"\nIf the cluster has a pushed configuration, this host runs that instead of its own file. The\n" +
 			"command asks first if an address would be lost that way. No other address is interrupted.\n" +
+			"It also asks if the cluster fences by default, and that would endanger an address once this host has joined.\n" +
 			bothNetworksHelp +
 			"\nWith - as TOKEN it is read from standard input, which keeps it out of ps and the shell history.\n" +
 			"The token may be part of pasted text, also quoted or wrapped.",
@@ -172,17 +174,18 @@ func joinCommand() *cobra.Command {
 					return err
 				}
 			}
+			q.KeepAddresses = !yes
 			if cmd.Flags().Changed("witness") {
 				witness.Port = q.Port
 				return joinAsWitness(cmd, &witness, q)
 			}
 			c := daemon(cmd)
-			err := joinKeepingAddresses(cmd, c, q, yes)
+			err := joinAfterAsking(cmd, q, c.Join)
 			if errors.Is(err, client.ErrNoDaemon) && !cmd.Flags().Changed("run-dir") {
 				var joined bool
-				joined, err = wake(cmd, c, func() error { return cluster.Join(cmd.Context(), config.DefaultMeshFile, config.DefaultFile, q) })
+				joined, err = wake(cmd, c, func() error { return joinAfterAsking(cmd, q, joinWithoutDaemon) })
 				if err == nil && !joined {
-					err = joinKeepingAddresses(cmd, c, q, yes)
+					err = joinAfterAsking(cmd, q, c.Join)
 				}
 			}
 			if err != nil {
@@ -200,8 +203,12 @@ func joinCommand() *cobra.Command {
 	f.StringVar(&q.Key, "key", "", "the private key of that certificate")
 	f.StringVar(&witness.Name, "witness", "", "join with a separate daemon, keepmesh-witness@`NAME`.service, so that this host can be a witness of several clusters")
 	f.Uint16Var(&q.Port, "port", 0, "this node's cluster port; the next one is used too (default: that of the inviting node; with --witness, the first free one from 7948)")
-	f.BoolVarP(&yes, "yes", "y", false, "join even if an address of this host would be lost")
+	f.BoolVarP(&yes, "yes", "y", false, "join even if an address of this host would be lost, or the host does not suit the fence")
 	return cmd
+}
+
+func joinWithoutDaemon(ctx context.Context, q client.Join) error {
+	return cluster.Join(ctx, config.DefaultMeshFile, config.DefaultFile, q)
 }
 
 // awaitJoin waits until a new member has found its cluster, and prints the status.
@@ -267,7 +274,7 @@ func joinAsWitness(cmd *cobra.Command, w *cluster.Witness, q client.Join) error 
 	if err := confine.CheckHost(); err != nil {
 		return err
 	}
-	if err := w.Join(cmd.Context(), q); err != nil {
+	if err := joinAfterAsking(cmd, q, w.Join); err != nil {
 		return err
 	}
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
@@ -296,19 +303,25 @@ func setupWitnessCommand() *cobra.Command {
 	}
 }
 
-// joinKeepingAddresses joins the cluster, and asks first if that would lose an address.
-func joinKeepingAddresses(cmd *cobra.Command, c *client.Client, q client.Join, yes bool) error {
-	q.KeepAddresses = !yes
-	err := c.Join(cmd.Context(), q)
-	if !client.LosesAddresses(err) {
+// joinAfterAsking calls join, and asks first if that would lose an address or not suit the cluster's fence.
+func joinAfterAsking(cmd *cobra.Command, q client.Join, join func(context.Context, client.Join) error) error {
+	err := join(cmd.Context(), q)
+	_, isUnsuited := errors.AsType[cluster.ObstacleError](err)
+	cost := losesAddresses
+	switch {
+	case client.LosesAddresses(err):
+		fmt.Fprintf(cmd.OutOrStdout(), "warning: %s\nTo keep serving it, first add it with `keepmesh config edit` on a member.\n", err)
+	case isUnsuited || client.AddsObstacle(err):
+		fmt.Fprintf(cmd.OutOrStdout(), "warning: %s.\n", termtext.Line(err.Error()))
+		cost = addsObstacle
+	default:
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "warning: %s\nTo keep serving it, first add it with `keepmesh config edit` on a member.\n", err)
-	if err := confirm(cmd, "Join anyway?", losesAddresses); err != nil {
+	if err := confirm(cmd, "Join anyway?", cost); err != nil {
 		return err
 	}
 	q.KeepAddresses = false
-	return c.Join(cmd.Context(), q)
+	return join(cmd.Context(), q)
 }
 
 const (

@@ -48,6 +48,7 @@ const (
 	harmless       harm = ""
 	losesAddresses harm = "addresses would be lost"
 	losesServers   harm = "virtual servers would be lost"
+	addsObstacle   harm = "the fence would endanger an address"
 	losesGuards    harm = "addresses would lose their fencing or their last check"
 )
 

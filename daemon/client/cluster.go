@@ -114,16 +114,23 @@ type Join struct {
 	CA      string `json:"ca,omitempty"`
 	Cert    string `json:"cert,omitempty"`
 	Key     string `json:"key,omitempty"`
-	// KeepAddresses refuses the join if no node would have one of this node's addresses afterwards.
+	// KeepAddresses refuses the join if no node would have one of this node's addresses afterwards, or
+	// if the node does not suit the fence that the cluster has by default.
 	KeepAddresses bool `json:"keep_addresses,omitempty"`
 	// Port is this node's cluster port; 0: that of the member that issued the token.
 	Port uint16 `json:"port,omitempty"`
 }
 
-// LosesAddresses reports whether Join has failed because of KeepAddresses.
+// LosesAddresses reports whether Join has failed because KeepAddresses has found a loss.
 func LosesAddresses(err error) bool {
 	refusal, ok := errors.AsType[refusedError](err)
 	return ok && refusal.status == http.StatusPreconditionFailed
+}
+
+// AddsObstacle reports whether Join has failed because KeepAddresses has found only an obstacle to the fence.
+func AddsObstacle(err error) bool {
+	refusal, ok := errors.AsType[refusedError](err)
+	return ok && refusal.status == http.StatusPreconditionRequired
 }
 
 // Join makes the node join the cluster that issued the token.

@@ -80,6 +80,7 @@ const (
 	OfHolder       = "holder"
 	OfConflict     = "conflict"
 	OfPair         = "pair"
+	OfFence        = "fence"
 	OfStranger     = "stranger"
 	OfNumber       = "number"
 	OfArrival      = "arrival"
@@ -203,6 +204,10 @@ var AlarmKinds = []AlarmKind{
 	{
 		Name: OfPair, Severity: Warning, Excuses: ByAbsence, AllowsUpgrade: true,
 		Meaning: "fencing_policy quorum has only two voters, so it needs both",
+	},
+	{
+		Name: OfFence, Severity: Warning, AllowsUpgrade: true,
+		Meaning: "the cluster fences by default, although that endangers an address or does not protect it",
 	},
 	{
 		Name: OfStranger, Severity: Critical,

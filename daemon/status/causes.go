@@ -32,6 +32,7 @@ const (
 	CauseDiscovering           Cause = "discovering"              // a node that has just started looks for the others
 	CauseDuplicateIP           Cause = "duplicate_ip"             // another machine answers for an address
 	CauseDuplicateMAC          Cause = "duplicate_mac"            // two nodes have the same MAC address
+	CauseFenceUnsuited         Cause = "fence_unsuited"           // a cluster fences by default despite an obstacle
 	CauseFenceHeldBack         Cause = "fence_held_back"          // a cluster with three votes does not fence by default
 	CauseFencedPair            Cause = "fenced_pair"              // fencing_policy quorum has only two voters
 	CauseGroupsDiffer          Cause = "groups_differ"            // the nodes have different members in a sync group

@@ -24,7 +24,8 @@ const (
 // DefaultFence describes the fence that a cluster with three votes gets if no mesh.conf names a policy.
 type DefaultFence struct {
 	State FenceState `json:"state,omitempty"`
-	// Reason is the node that names availability for FenceDeclined, and the obstacle with its remedy for FenceHeldBack.
+	// Reason is the node that names availability for FenceDeclined. For FenceHeldBack and FenceActive it is the
+	// obstacle with its remedy, if any.
 	Reason string `json:"reason,omitempty"`
 	Votes  int    `json:"votes,omitempty"` // the members that may vote, including those that are down
 	// IsFromLog means that State follows from a member's declaration, which that member may have changed already.

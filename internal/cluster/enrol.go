@@ -31,6 +31,7 @@ import (
 // that or, if it is not running yet, the command.
 type enrolment struct {
 	path          string          // of mesh.conf
+	ownFile       string          // the path of keepalived.conf; empty if the host will run none
 	virtual       map[string]bool // the floating addresses, which cannot be bound to
 	advertSources []string        // addresses that adverts are sent from
 	heartbeats    heartbeats      // the instances whose adverts have their own network
@@ -49,7 +50,7 @@ func Found(path, ownFile string, q client.Invite) error {
 
 // Join makes a host without a running daemon a member of the cluster that an invitation names.
 func Join(ctx context.Context, path, ownFile string, q client.Join) error {
-	return (&enrolment{path: path, heartbeats: heartbeatsInFile(ownFile)}).join(ctx, q)
+	return (&enrolment{path: path, ownFile: ownFile, heartbeats: heartbeatsInFile(ownFile)}).join(ctx, q)
 }
 
 func (n *enrolment) found(q client.Invite) error {
@@ -104,10 +105,16 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	}
 	if q.KeepAddresses {
 		request.Addresses = xslices.Map(slices.Sorted(maps.Keys(n.virtual)), bareAddress)
+		if err := n.describeTo(&request, t, own, q.Bind); err != nil {
+			return err
+		}
 	}
 	w, member, err := t.redeem(ctx, request)
 	if _, lost := errors.AsType[lossError](err); lost {
 		return &host.Error{Code: http.StatusPreconditionFailed, Err: err}
+	}
+	if _, isUnsuited := errors.AsType[ObstacleError](err); isUnsuited {
+		return &host.Error{Code: http.StatusPreconditionRequired, Err: err}
 	}
 	if err != nil {
 		return err

@@ -100,10 +100,11 @@ func (m *Member) handleJoin(ctx context.Context, request []byte) (any, error) {
 		if replaced, err = m.checkJoin(ctx, n); err != nil {
 			return err
 		}
-		return m.checkKeepsAddresses(ctx, n, config.Role(x.Role))
+		role := config.Role(x.Role)
+		return errors.Join(m.checkKeepsAddresses(ctx, n, role), m.checkSuitsFence(ctx, n, role, replaced.UUID))
 	})
-	if lost, ok := errors.AsType[lossError](err); ok {
-		return joinResponse{Lost: lost}, nil
+	if refusal, isRefused := refusalFor(err); isRefused {
+		return refusal, nil
 	}
 	if errors.Is(err, errUnknownInvitation) {
 		m.manager.quiet.Log(m.log, slog.LevelWarn, "invitation", "rejected a host with an invalid invitation", "name", n.Name)

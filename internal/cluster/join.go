@@ -38,6 +38,7 @@ func (mgr *Manager) join(ctx context.Context, q client.Join) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.ownFile = mgr.hooks.OwnFile()
 	if err := n.join(ctx, q); err != nil {
 		return nil, err
 	}

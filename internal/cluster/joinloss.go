@@ -30,13 +30,9 @@ func (m *Member) checkKeepsAddresses(ctx context.Context, n *joinRequest, role c
 	if len(n.Addresses) == 0 {
 		return nil
 	}
-	h, _, err := versionlog.Read(m.raft)
-	if err != nil {
+	model, pushed, err := m.pushedTo(n.Name)
+	if err != nil || (!pushed && role != config.Witness) {
 		return err
-	}
-	entry, pushed := h.Entry(h.Kept)
-	if !pushed && role != config.Witness {
-		return nil
 	}
 	kept := map[netip.Addr]bool{}
 	s := m.proc.Status(ctx)
@@ -45,16 +41,10 @@ func (m *Member) checkKeepsAddresses(ctx context.Context, n *joinRequest, role c
 			kept[bareAddress(vip)] = true
 		}
 	}
-	if role != config.Witness {
-		text, err := versionlog.Text(m.raft, &entry)
-		if err != nil {
-			return err
-		}
-		if c, _ := config.Load(text, config.Options{NodeID: config.ReadingID(text, n.Name, "")}); c != nil {
-			for _, i := range c.Instances {
-				for _, a := range i.Addresses() {
-					kept[a.Prefix.Addr()] = true
-				}
+	if role != config.Witness && model != nil {
+		for _, i := range model.Instances {
+			for _, a := range i.Addresses() {
+				kept[a.Prefix.Addr()] = true
 			}
 		}
 	}
@@ -62,6 +52,22 @@ func (m *Member) checkKeepsAddresses(ctx context.Context, n *joinRequest, role c
 		return lossError(lost)
 	}
 	return nil
+}
+
+// pushedTo returns the cluster's version as a new member would read it, if there is one. The model is nil if
+// that member cannot use the version.
+func (m *Member) pushedTo(name string) (model *config.Config, exists bool, err error) {
+	h, _, err := versionlog.Read(m.raft)
+	entry, exists := h.Entry(h.Kept)
+	if err != nil || !exists {
+		return nil, false, err
+	}
+	text, err := versionlog.Text(m.raft, &entry)
+	if err != nil {
+		return nil, false, err
+	}
+	model, _ = config.Load(text, config.Options{NodeID: config.ReadingID(text, name, "")})
+	return model, true, nil
 }
 
 // bareAddress returns the address of a virtual address as status writes it, or the zero value.

@@ -20,6 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
 	"github.com/keepmesh/keepmesh/internal/util/wakeup"
+	"github.com/keepmesh/keepmesh/internal/util/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -186,6 +187,9 @@ func (m *Member) Machine() clonecheck.Machine { return m.machine }
 
 // Addr returns the address that identifies this node.
 func (m *Member) Addr() netip.Addr { return m.port.Addrs()[0].Addr() }
+
+// Addrs returns all addresses that the mesh is bound to.
+func (m *Member) Addrs() []netip.Addr { return xslices.Map(m.port.Addrs(), netip.AddrPort.Addr) }
 
 // Gossip returns the session's membership and gossip.
 func (m *Member) Gossip() *mesh.Mesh { return m.mesh }

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/fencing/fencedefault"
 	"github.com/keepmesh/keepmesh/internal/service/alarms"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -54,6 +55,10 @@ type Hooks struct {
 	PolicyDeclared func() bool
 	// OwnPolicy returns the fencing policy of this node's mesh.conf, whatever the cluster has agreed on.
 	OwnPolicy func() string
+	// OwnFile returns the path of this node's keepalived.conf.
+	OwnFile func() string
+	// ObstacleOfJoin is that of push.Pusher.
+	ObstacleOfJoin func(ctx context.Context, guest *fencedefault.Guest, replaced string) *fencedefault.Obstacle
 	// Reset is called after an operator has reset this node.
 	Reset func(context.Context)
 }

@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/fencing/fencedefault"
 	"github.com/keepmesh/keepmesh/internal/util/clock"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -96,8 +97,8 @@ func (t *token) redeem(ctx context.Context, request joinRequest) (w joinResponse
 		ctx, cancel := context.WithTimeout(ctx, redeemTimeout)
 		err = link.Ask(ctx, member, t.Pin, request, &w)
 		cancel()
-		if err == nil && len(w.Lost) > 0 {
-			return w, member, lossError(w.Lost)
+		if err == nil && w.refusal() != nil {
+			return w, member, w.refusal()
 		}
 		if err == nil {
 			return w, member, w.check()
@@ -136,7 +137,9 @@ type joinRequest struct {
 	HostProof []byte `json:"try,omitempty"` // the same each time this host asks
 	// Addresses are the host's virtual addresses, if it joins only on condition that none is lost.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
-	Callback  *callback    `json:"callback,omitempty"`
+	// Guest describes the host, if it joins only on condition that it suits a default fence.
+	Guest    *fencedefault.Guest `json:"guest,omitempty"`
+	Callback *callback           `json:"callback,omitempty"`
 }
 
 func parseJoinRequest(text []byte) (*joinRequest, error) {
@@ -167,6 +170,27 @@ type joinResponse struct {
 	// Lost lists those of joinRequest.Addresses that would be lost. If there are any, the host is not
 	// admitted and the other fields are empty.
 	Lost []netip.Addr `json:"lost,omitempty"`
+	// Obstacle says why joinRequest.Guest does not suit the fence. It has the same effect.
+	Obstacle string `json:"obstacle,omitempty"`
+}
+
+// refusalFor returns the response for an error that names unmet conditions of the request.
+func refusalFor(err error) (w joinResponse, isRefused bool) {
+	lost, isLoss := errors.AsType[lossError](err)
+	obstacle, isUnsuited := errors.AsType[ObstacleError](err)
+	return joinResponse{Lost: lost, Obstacle: string(obstacle)}, isLoss || isUnsuited
+}
+
+// refusal returns the conditions of the request that the cluster cannot meet, or nil.
+func (w *joinResponse) refusal() error {
+	var errs []error
+	if w.Obstacle != "" {
+		errs = append(errs, ObstacleError(w.Obstacle))
+	}
+	if len(w.Lost) > 0 {
+		errs = append(errs, lossError(w.Lost))
+	}
+	return errors.Join(errs...)
 }
 
 // maxSize is the largest bootstrap_expect that mesh.conf accepts.

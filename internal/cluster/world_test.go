@@ -20,6 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/fencing/fencedefault"
 	"github.com/keepmesh/keepmesh/internal/service/alarms"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/sockets"
@@ -168,7 +169,9 @@ func (x *peer) start() {
 			OwnPolicy: func() string { return config.PolicyQuorum },
 			Created:   func(*Member) {}, Started: func(*Member) {}, MemberAlive: func(*mesh.Node) {}, ViewChanged: x.viewChanged,
 			Reset: func(context.Context) {}, PolicyDeclared: func() bool { return true },
-			PeerHandler: func() http.Handler { return peerRoutes },
+			OwnFile:        func() string { return "" },
+			ObstacleOfJoin: func(context.Context, *fencedefault.Guest, string) *fencedefault.Obstacle { return nil },
+			PeerHandler:    func() http.Handler { return peerRoutes },
 		},
 	})
 	x.mgr.Routes(routes)

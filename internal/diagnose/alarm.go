@@ -44,7 +44,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 		// Any host can send such packets, and they affect no instance.
 		out.add(status.OfRefusal, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet")).because(status.CausePacketsRejected).on(s.Node).as(status.Advice)
 	}
-	out.heldBackFence(in)
+	out.fenceObstacle(in)
 	out.duplicateMACs(in.nodesByMAC)
 	out.packetLoops(in)
 	out.nodes(in, routers)

@@ -29,6 +29,8 @@ func (in *Input) defaultFence() status.DefaultFence {
 			out.State = status.FencePending
 		case f.State == status.FenceEnding:
 			out.State = status.FenceEnding
+		case out.State == status.FenceActive && f.State == status.FenceActive && n.Name == in.Quorum.Leader:
+			out.Reason = f.Reason
 		}
 	}
 	if out.State == status.FencePending && !in.Quorum.Have {
@@ -64,8 +66,12 @@ func (in *Input) unfencedAdvice(lacksVoters bool) string {
 
 const fencePendingAdvice = "Fencing is about to begin"
 
-// heldBackFence adds the note about an obstacle. Without a majority, the alarm about that says more.
-func (c *alarmList) heldBackFence(in *Input) {
+// fenceObstacle adds the note or alarm about an obstacle. Without a majority, the alarm about that says more.
+func (c *alarmList) fenceObstacle(in *Input) {
+	if in.fence.State == status.FenceActive && in.fence.Reason != "" && in.Quorum.Have {
+		c.add(status.OfFence, "", "the cluster fences by default, which does not suit it, because %s", in.fence.Reason).
+			because(status.CauseFenceUnsuited)
+	}
 	if in.fence.State == status.FenceHeldBack && in.Quorum.Have && in.fence.HasUnnamed {
 		c.add(status.OfConfig, "", "the cluster has three votes but does not fence by default, because %s", in.fence.Reason).
 			because(status.CauseFenceHeldBack).as(status.Advice)

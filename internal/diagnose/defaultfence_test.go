@@ -1,6 +1,8 @@
 package diagnose
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -21,5 +23,19 @@ func TestFenceIsPendingRightAfterTheLastReload(t *testing.T) {
 		if got := in.defaultFence(); got.State != want {
 			t.Errorf("got %+v, want %s", got, want)
 		}
+	}
+}
+
+func TestObstacleUnderTheFenceDelaysNoUpgrade(t *testing.T) {
+	in := three()
+	in.Self.DefaultFence.State = status.FenceActive
+	for n := range in.Others {
+		in.Others[n].DefaultFence.State = status.FenceActive
+	}
+	in.Quorum.Leader, in.Others[1].DefaultFence.Reason = in.Others[1].Name, "a reason. A remedy"
+	s := Assemble(in)
+	isAboutIt := func(text string) bool { return strings.Contains(text, "a reason. A remedy") }
+	if !slices.ContainsFunc(s.Warnings, isAboutIt) || slices.ContainsFunc(s.Pending(), isAboutIt) {
+		t.Errorf("the warnings are %q, and status --wait awaits %q", s.Warnings, s.Pending())
 	}
 }

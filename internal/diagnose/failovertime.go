@@ -2,11 +2,14 @@ package diagnose
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/fencing/lease"
 	"github.com/keepmesh/keepmesh/internal/fencing/timing"
 	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
@@ -43,14 +46,23 @@ const providerTimeText = "Clients also wait for the provider to move the address
 // replaced returns the failover time of an instance with a lease or a timed speed, and what limits it.
 func (r *router) replaced(next *prediction, now time.Time) *status.Replaced {
 	out := r.takeoverTime(next, now)
-	if out == nil || !r.first.inst.Routed {
-		return out
+	if out == nil {
+		return nil
 	}
-	if out.Text != "" {
-		out.Text += ". "
-	}
-	out.Text += providerTimeText
+	sentences := []string{out.Text, sharedLeaseText(r.first.inst), phrase.Either(r.first.inst.Routed, providerTimeText, "")}
+	out.Text = strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), ". ")
 	return out
+}
+
+// sharedLeaseText names the tolerance of a holder whose lease is shorter than its own advert_int would make it,
+// although its failover is no faster for that. It is empty for any other.
+func sharedLeaseText(i *ipc.InstanceStatus) string {
+	term := time.Duration(i.TermMS) * time.Millisecond
+	if !i.ByTimer || term >= timing.LongDuration(time.Duration(i.AdvertMS)*time.Millisecond) {
+		return ""
+	}
+	tolerance := (term - lease.RenewEvery(term)).Truncate(100 * time.Millisecond)
+	return fmt.Sprintf("It shares the lease of a faster instance, and so tolerates a pause of only %.1f s", tolerance.Seconds())
 }
 
 // takeoverTime is replaced without the time that a cloud provider needs.

@@ -70,6 +70,20 @@ func TestFailoverTimeAndItsReason(t *testing.T) {
 	}
 }
 
+func TestSharedLeaseShowsItsTolerance(t *testing.T) {
+	for term, isShown := range map[int64]bool{2500: true, 5000: false} {
+		in := three()
+		i := &in.Others[1].Instances[0]
+		i.Policy, i.AdvertMS, i.TermMS, i.ByTimer = "quorum", 4000, term, true
+		s := Assemble(in)
+		var out strings.Builder
+		s.Write(&out)
+		if strings.Contains(strings.Join(strings.Fields(out.String()), " "), "tolerates a pause of only 2.1 s") != isShown {
+			t.Errorf("with a lease of %d ms, status says\n%s", term, out.String())
+		}
+	}
+}
+
 func TestFailoverTimeWithCloudAddress(t *testing.T) {
 	for _, c := range []struct {
 		term                int64

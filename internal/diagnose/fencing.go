@@ -89,7 +89,7 @@ func (r *router) minorityText(in *Input) string {
 	}
 	slices.Sort(candidates)
 	subject := "No holder is known: " + in.Self.Name
-	if in.hasGivenUpAddresses() {
+	if in.hasGivenUpAddresses() && !in.hasVotesWithoutRaft() {
 		subject += " has given up its " + phrase.Either(in.holdsAny(), "fenced addresses", "addresses") + ", because it"
 	}
 	return fmt.Sprintf("%s reaches only %d of %d voters; %s may be serving if the others still reach each other", subject, q.Alive, q.Voters, phrase.Joined(candidates, "or"))

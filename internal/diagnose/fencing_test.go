@@ -84,6 +84,7 @@ func TestNodeInAMinoritySaysThatItHasFencedItself(t *testing.T) {
 	cutOff := func() *site {
 		s := withWitness().dies("w", time.Minute).dies("lb2", time.Minute)
 		s.Leaderless = time.Minute
+		s.Self.Voters = []ipc.VoterState{{Node: "lb1", State: ipc.VoterVoting}, {Node: "lb2", State: ipc.VoterUnreachable}, {Node: "w", State: ipc.VoterUnreachable}}
 		s.inst("lb1").State, s.inst("lb1").Left = "BACKUP", now.Add(-time.Minute)
 		return s
 	}

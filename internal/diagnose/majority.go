@@ -18,13 +18,29 @@ func (in *Input) majorityStaysLost() bool {
 	return !q.Have && q.Voters > 0 && q.Alive <= q.Voters/2 && in.Leaderless >= lease.MaxDuration && len(in.missingVoters()) > 0
 }
 
+// staysWithoutLeases reports whether the queried node can get no lease, and that has lasted. Running voters
+// grant none either if they have rebooted and Raft has no leader, or if this node has lost its cluster.
+func (in *Input) staysWithoutLeases() bool {
+	return !in.Quorum.Have && in.Leaderless >= lease.MaxDuration && !in.hasVotesWithoutRaft()
+}
+
+// hasVotesWithoutRaft reports whether a majority has kept voting for the queried node since Raft's was lost,
+// as it does over a LAN when the cluster's network has failed.
+func (in *Input) hasVotesWithoutRaft() bool {
+	voting := 0
+	for _, v := range in.Self.Voters {
+		voting += phrase.Bit(v.State == ipc.VoterVoting)
+	}
+	return in.Leaderless >= lease.MaxDuration && 2*voting > len(in.Self.Voters)
+}
+
 // standaloneAdvice names the reversible way to serve without a majority. It is empty at first, and
 // unless the queried node waits for a lease while no other machine is seen to serve.
 func (in *Input) standaloneAdvice() string {
 	waits := func(i ipc.InstanceStatus) bool { return i.Policy == config.PolicyQuorum && i.IsBackup() }
 	// Behind a firewall, the probes need a few seconds to find the holder.
 	isProbing := in.Leaderless < transient && slices.ContainsFunc(in.Others, func(n status.Node) bool { return in.filtered(&n, false) })
-	if !in.majorityStaysLost() || isProbing || in.seesHolder() || !slices.ContainsFunc(in.Self.Instances, waits) {
+	if !in.staysWithoutLeases() || isProbing || in.seesHolder() || !slices.ContainsFunc(in.Self.Instances, waits) {
 		return ""
 	}
 	return ". To serve until a majority is back, at the risk of two holders, run `keepmesh cluster standalone` on one node"
@@ -47,7 +63,7 @@ func (in *Input) othersMayBeGone() bool {
 		isBeyondFault := n.Signs.DownLink != "" || n.Signs.Lossy || in.filtered(&n, false)
 		return slices.Contains(missing, n.Name) && (replies || isBeyondFault)
 	}
-	return !in.LostBind.IsValid() && !slices.ContainsFunc(in.Others, runs) && !in.hearsMissingVoter(missing) && !in.seesHolder()
+	return !in.LostBind.IsValid() && !in.hasVotesWithoutRaft() && !slices.ContainsFunc(in.Others, runs) && !in.hearsMissingVoter(missing) && !in.seesHolder()
 }
 
 // hearsMissingVoter reports whether adverts arrive from the last known source address of a missing voter.

@@ -95,3 +95,34 @@ func TestLostQuorumNamesStandaloneFirstAndRecoveryOnlyIfTheOthersMayBeGone(t *te
 		}
 	}
 }
+
+// Gossip and Raft use only bind, while leases also cross the LANs.
+func TestVotesOverALANCountWhileTheClustersNetworkIsDown(t *testing.T) {
+	s := withWitness().dies("w", time.Minute).dies("lb2", time.Minute)
+	s.Leaderless = time.Minute
+	if _, text := printed(s.Input); strings.Contains(text, "cluster recover") || strings.Contains(text, "given up") {
+		t.Errorf("status says\n%s", text)
+	}
+	s.ballots = map[[2]*status.Node]*ballot{}
+	if votes := s.poll(&s.Self, nil); !votes.passes() {
+		t.Errorf("the forecast says: %s", votes.failure())
+	}
+}
+
+func TestStandaloneIsNamedIfRunningVotersDoNotVote(t *testing.T) {
+	for name, change := range map[string]func(*site){
+		"rebooted with a full disk": func(s *site) { s.Quorum.Alive = 2 },
+		"without its data":          func(s *site) { s.Quorum.Voters, s.Quorum.Alive, s.Self.Voters = 0, 0, nil },
+	} {
+		s := withWitness()
+		s.Quorum.Have, s.Leaderless = false, time.Minute
+		s.inst("lb1").State = "BACKUP"
+		for n := range s.Self.Voters {
+			s.Self.Voters[n].State = ipc.VoterRefusing
+		}
+		change(s)
+		if warnings := strings.Join(Assemble(s.Input).Warnings, "\n"); !strings.Contains(warnings, "keepmesh cluster standalone") {
+			t.Errorf("%s: the warnings are\n%s", name, warnings)
+		}
+	}
+}

@@ -22,7 +22,7 @@ func (r *router) needsMajority(in *Input) string {
 		return retiringText
 	case q.Have || q.Voters == 0 || in.isDiscovering():
 		return ""
-	case q.Alive > q.Voters/2: // leases need no leader
+	case q.Alive > q.Voters/2 || in.hasVotesWithoutRaft(): // leases need no leader
 		return ""
 	}
 	silent := in.missingVoters()
@@ -48,6 +48,9 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 	isLeased := slices.ContainsFunc(routers, (*router).isLeased)
 	down := in.downVoters()
 	switch q := &in.Quorum; {
+	case q.Voters == 0 && in.standaloneAdvice() != "":
+		c.add(status.OfQuorum, "", "%s gets no lease until it is part of a running cluster%s", node, in.standaloneAdvice()).
+			because(status.CauseNoQuorum).about(reasoncode.TooFewVotes, "")
 	case q.Voters == 0:
 	case q.Voters == 2 && q.Alive == 1 && len(down) == 1 && !isLeased:
 		// The survivor of a pair needs no quorum, and its peer has an alarm.
@@ -81,7 +84,7 @@ func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased
 		return c.add(status.OfQuorum, "", "%s cannot reach the cluster's leader, so it can make no cluster-wide change until the network is repaired", node).
 			because(status.CauseNoLeader)
 	case q.Alive > q.Voters/2:
-		return c.add(status.OfQuorum, "", "%s knows of no leader. %s one is elected", node, blocked).
+		return c.add(status.OfQuorum, "", "%s knows of no leader. %s one is elected%s", node, blocked, in.standaloneAdvice()).
 			because(status.CauseNoLeader)
 	case mayBeOff:
 		return c.add(status.OfPort, "", "No quorum: %s reaches only %d of %d voters. %s behind a firewall, or powered off in a network that still replies to ARP. "+

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/fencing/lease"
+	"github.com/keepmesh/keepmesh/internal/fencing/majority"
 	"github.com/keepmesh/keepmesh/internal/util/phrase"
 )
 
@@ -63,9 +64,11 @@ func (in *Input) node(name string) *status.Node {
 // isRunning reports whether the node can vote. One that is only late with its report still does.
 func isRunning(n *status.Node) bool { return n != nil && (n.Live || n.Late) }
 
-// votesDespiteLoss reports whether packet loss has kept a voter from reporting, but not from voting.
-func votesDespiteLoss(candidate, voter *status.Node) bool {
-	return voter != nil && voter.Signs.Lossy && isTrusted(candidate) && voterContact(candidate, voter.Name).State == ipc.VoterVoting
+// votesWithoutReporting reports whether packet loss or the failure of the cluster's network has kept a voter
+// from reporting, but not from voting.
+func (in *Input) votesWithoutReporting(candidate, voter *status.Node) bool {
+	isExplained := voter != nil && (voter.Signs.Lossy || in.hasVotesWithoutRaft())
+	return isExplained && isTrusted(candidate) && voterContact(candidate, voter.Name).State == ipc.VoterVoting
 }
 
 // voterContact returns the state of a voter as n sees it.
@@ -118,12 +121,12 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 		b.needed = 1
 		b.obstacles = []string{candidate.Name + " is not part of a running cluster, so it gets no lease"}
 	}
+	cutOff := in.cutOffBy(lost, candidate, names)
 	for _, name := range names {
-		voter := in.node(name)
-		gateway := gatewayBetween(lost, candidate, voter)
+		voter, gateway := in.node(name), cutOff[name]
 		switch {
 		case voter != nil && voter == lost:
-		case !isRunning(voter) && !votesDespiteLoss(candidate, voter):
+		case !isRunning(voter) && !in.votesWithoutReporting(candidate, voter):
 			b.obstacles = append(b.obstacles, name+" is "+downOrUnreachable(voter))
 		case voterContact(candidate, name).State == ipc.VoterUnreachable:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s gets no reply from %s on %s", candidate.Name, name, in.peerLinkOf(name)))
@@ -158,18 +161,19 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 	return b
 }
 
-// gatewayBetween returns the address of n that is the gateway between a and b, if all their paths
-// in one direction lead through n. n and b may be nil.
-func gatewayBetween(n *status.Node, a, b *status.Node) netip.Addr {
-	if n == nil || b == nil {
-		return netip.Addr{}
+// cutOffBy returns the voters that a candidate reaches only through the node lost, each with the address of
+// that gateway. lost may be nil.
+func (in *Input) cutOffBy(lost, candidate *status.Node, voters []string) map[string]netip.Addr {
+	if lost == nil {
+		return nil
 	}
-	for _, gateways := range [][]netip.Addr{a.Gateways[b.Name], b.Gateways[a.Name]} {
-		if len(gateways) > 0 && !slices.ContainsFunc(gateways, func(g netip.Addr) bool { return !hasAddress(n, g) }) {
-			return gateways[0]
+	death := majority.Failure{Node: lost.Name, Has: func(a netip.Addr) bool { return hasAddress(lost, a) }}
+	return majority.After(death, candidate.Name, voters, func(name string) (paths majority.Paths) {
+		if n := in.node(name); n != nil {
+			paths.Gateways = n.Gateways
 		}
-	}
-	return netip.Addr{}
+		return paths
+	}).CutOff
 }
 
 // hasAddress reports whether an address is n's own or one that it holds.
@@ -203,7 +207,7 @@ func (in *Input) voters() (out []status.Voter) {
 					continue
 				}
 				v.WaitMS = max(v.WaitMS, startupWait(observer, voter).Milliseconds())
-				v.Through = append(v.Through, detours(all, observer, voter)...)
+				v.Through = append(v.Through, in.detours(all, observer, voter)...)
 				switch voterContact(observer, name).State {
 				case ipc.VoterUnreachable:
 					v.UnreachableFrom = append(v.UnreachableFrom, observer.Name)
@@ -220,12 +224,12 @@ func (in *Input) voters() (out []status.Voter) {
 }
 
 // detours returns the third nodes that the traffic between a node and a voter depends on.
-func detours(all []status.Node, from, voter *status.Node) (out []status.Detour) {
+func (in *Input) detours(all []status.Node, from, voter *status.Node) (out []status.Detour) {
 	if len(from.Gateways[voter.Name])+len(voter.Gateways[from.Name]) == 0 {
 		return nil
 	}
 	for n := range all {
-		if via := &all[n]; via.Name != from.Name && via.Name != voter.Name && gatewayBetween(via, from, voter).IsValid() {
+		if via := &all[n]; via.Name != from.Name && len(in.cutOffBy(via, from, []string{voter.Name})) > 0 {
 			out = append(out, status.Detour{From: from.Name, Via: via.Name})
 		}
 	}

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/fencing/fencedefault"
 )
 
 // names gives the nodes a mesh.conf with a policy, or with none for "".
@@ -114,12 +116,7 @@ func TestDefaultFenceWaitsForARunningPush(t *testing.T) {
 
 func TestPushThatAddsAnObstacleToTheFenceNeedsForce(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
-		w.names("", w.nodes...)
-		w.agrees(config.PolicyQuorum, "at first")
-		lb1 := w.nodes[0]
-		w.mu.Lock()
-		lb1.text.Policy = config.PolicyQuorum // as its guardian would after the reload
-		w.mu.Unlock()
+		lb1 := w.fenceByDefault()
 		onOneRouter := withMore("@lb1 10.0.0.101/24")
 		_, err := lb1.pushes(onOneRouter, versions.Options{Now: true})
 		if err == nil || !strings.Contains(err.Error(), "10.0.0.101 (VI_1) is on only 1 of the cluster's 3 routers") {
@@ -127,6 +124,61 @@ func TestPushThatAddsAnObstacleToTheFenceNeedsForce(t *testing.T) {
 		}
 		if _, err := lb1.pushes(onOneRouter, versions.Options{Now: true, Force: true}); err != nil {
 			t.Errorf("the forced push returns %v", err)
+		}
+	})
+}
+
+// fenceByDefault lets the default fence begin, and returns the leader.
+func (w *world) fenceByDefault() *node {
+	w.names("", w.nodes...)
+	w.agrees(config.PolicyQuorum, "at first")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, n := range w.nodes {
+		n.text.Policy = config.PolicyQuorum // as its guardian would after the reload
+	}
+	return w.nodes[0]
+}
+
+func TestObstacleUnderTheFenceIsReportedUntilItEnds(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		lb1 := w.fenceByDefault()
+		pushes := func(text string) {
+			answer, err := lb1.pushes(text, versions.Options{Now: true, Force: true, AllowLoss: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			lb1.end(answer.Version)
+		}
+		reports := func(want, when string) {
+			t.Helper()
+			w.agrees(config.PolicyQuorum, when)
+			if got := lb1.push.DefaultFence(); got.State != status.FenceActive || (got.Reason == "") != (want == "") || !strings.Contains(got.Reason, want) {
+				t.Errorf("%s, the leader reports %+v", when, got)
+			}
+		}
+		pushes(withMore("@lb1 10.0.0.101/24"))
+		reports("only 1 of the cluster's 3 routers", "with an obstacle")
+		w.nodes[2].power(false)
+		reports("only 1 of the cluster's 3 routers", "while a member is down")
+		w.nodes[2].power(true)
+		w.fenceByDefault() // the restart has reset its text
+		pushes(withMore("10.0.0.101/24"))
+		reports("", "after the remedy")
+	})
+}
+
+func TestJoinThatAddsAnObstacle(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		lb1 := w.fenceByDefault()
+		guest := fencedefault.Guest{Name: "lb4", Instances: lb1.push.runningInstances()}
+		if o := lb1.push.ObstacleOfJoin(t.Context(), &guest, ""); o != nil {
+			t.Errorf("a fourth router adds %v", o)
+		}
+		w.nodes[2].power(false)
+		guest.Instances = []fencedefault.Instance{{Name: "VI_b", Addresses: []netip.Addr{netip.MustParseAddr("10.0.1.100")}}}
+		if o := lb1.push.ObstacleOfJoin(t.Context(), &guest, ""); o == nil || o.Kind != fencedefault.Minority {
+			t.Errorf("a router of another site adds %v", o)
 		}
 	})
 }

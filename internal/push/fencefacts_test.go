@@ -1,10 +1,8 @@
 package push
 
 import (
-	"net/netip"
 	"testing"
 
-	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
@@ -25,17 +23,5 @@ func TestOutsiderCountsDuringItsReboot(t *testing.T) {
 		if got := rememberedOutsider(&ipc.InstanceStatus{Heard: c.heard}, map[string]bool{router: c.isMember}); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
-	}
-}
-
-func TestUnicastPeerThatIsNoMemberIsAnOutsider(t *testing.T) {
-	member, other := netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.9")
-	model := &config.Config{Instances: []*config.Instance{
-		{UnicastPeers: []config.UnicastPeer{{Addr: member}}},
-		{UnicastPeers: []config.UnicastPeer{{Addr: other}, {Addr: member}}},
-	}}
-	got := plannedInstances(model, map[netip.Addr][]hostAddress{member: {{}}})
-	if got[0].Outsider != "" || got[1].Outsider != other.String() {
-		t.Errorf("got %+v", got)
 	}
 }

@@ -50,6 +50,11 @@ func (c *Pusher) followPolicy() error {
 	defer cancel()
 	text := c.set.Text()
 	own := declaredPolicy(&text)
+	var unheard *status.Alarm
+	if warning := c.PolicyWarning(); warning != "" {
+		unheard = new(status.NewAlarm(status.OfConfig, warning))
+	}
+	c.host.Alarm("policy without a majority", unheard)
 	if said, _ := c.set.Store.Get(fileKey + c.set.UUID); string(said.Data) != own {
 		if !c.set.Store.Led() {
 			return errNotLed
@@ -70,7 +75,9 @@ func (c *Pusher) followPolicy() error {
 		return err
 	}
 	c.alarmPolicy(own, string(agreed.Data))
-	return errors.Join(err, c.applyPolicy(string(agreed.Data)))
+	err = errors.Join(err, c.applyPolicy(string(agreed.Data)))
+	c.reviewFence(c.life)
+	return err
 }
 
 // leadPolicy changes the cluster's policy if the nodes agree on a new one. It returns an alarm if a closed port
@@ -124,6 +131,18 @@ func nextPolicy(agreed string, files []string) string {
 		return config.PolicyAvailability
 	}
 	return agreed
+}
+
+// PolicyWarning says that mesh.conf declines the fence without effect, because no majority can agree on that.
+// It is empty otherwise.
+func (c *Pusher) PolicyWarning() string {
+	text := c.set.Text()
+	declines := declaredPolicy(&text) == config.PolicyAvailability && text.Policy == config.PolicyQuorum
+	if !declines || c.set.Store.Status().Quorum {
+		return ""
+	}
+	return "`policy availability` in mesh.conf has no effect yet, because the end of the fence needs a majority. " +
+		"To serve until one is back, run `keepmesh cluster standalone` on one node"
 }
 
 func (c *Pusher) alarmPolicy(own, agreed string) {

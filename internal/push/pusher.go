@@ -68,10 +68,9 @@ type Settings struct {
 	PeerIsDown func(context.Context) bool
 	// NotVoting returns why this node is not ready for leases yet, or "".
 	NotVoting func() string
-	// PingVoters tests the peer link as a lease would, and records the result in a Member. Paths returns that
-	// type's OnlyPath and Gateways.
-	PingVoters func(context.Context, *fencedefault.Member)
-	Paths      func() (only string, gateways map[string][]netip.Addr)
+	// LeasePaths describes the interfaces of this node, which runs the given instances, and its paths to the
+	// members. With pings, it first tests the peer link as a lease would.
+	LeasePaths func(ctx context.Context, instances []fencedefault.Instance, pings bool) fencedefault.Member
 	// WithScripts adds the details of scripts to the checks of instances; nil adds nothing.
 	WithScripts func([]ipc.InstanceStatus) []ipc.InstanceStatus
 	// Undecided returns why the cluster cannot commit now, or "". Explain turns an error of the
@@ -192,6 +191,7 @@ type Pusher struct {
 	missing missingCache
 
 	attempt   atomic.Pointer[fenceAttempt] // the last one while this node was the leader
+	review    atomic.Pointer[fenceReview]  // nil unless this node leads under an active default fence
 	instances instanceCache
 
 	life context.Context

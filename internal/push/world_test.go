@@ -245,11 +245,10 @@ func (n *node) start() {
 		Pause:     func() bool { return true },
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
 		NotVoting: func() string { return "" },
-		Paths:     func() (string, map[string][]netip.Addr) { return "eth0", nil },
-		PingVoters: func(_ context.Context, m *fencedefault.Member) {
+		LeasePaths: func(context.Context, []fencedefault.Instance, bool) fencedefault.Member {
 			n.w.mu.Lock()
 			defer n.w.mu.Unlock()
-			m.Voters, m.Port, m.Unanswered = len(n.w.nodes), 7947, n.unanswered
+			return fencedefault.Member{OnlyPath: "eth0", Voters: len(n.w.nodes), Port: 7947, Unanswered: n.unanswered}
 		},
 		Peer: n.peer,
 		Unconfirmed: func(on bool) {

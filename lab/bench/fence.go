@@ -14,10 +14,9 @@ const fencingVotes = 3
 type voter struct{ Voting bool }
 
 // awaitDefaultFence waits until a cluster that names no policy has fenced itself, and all its voters
-// grant leases. Other systems have nothing to wait for, and neither has a cluster whose votes depend
-// on a separate network.
+// grant leases. Other systems have nothing to wait for.
 func (y *system) awaitDefaultFence(ctx context.Context) {
-	fencesItself := y.name == meshed && len(y.nodes) >= fencingVotes && !y.setup.apart
+	fencesItself := y.name == meshed && len(y.nodes) >= fencingVotes
 	if !fencesItself {
 		return
 	}

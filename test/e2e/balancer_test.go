@@ -194,7 +194,7 @@ func TestSlowMovesChangeNoHolder(t *testing.T) {
 	for name, know := range map[string]int{"all know the cloud": 3, "the holder knows it": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFleet(t, fleetOptions{advert: fast, apart: true, mesh: func(n int, text string) string {
+			f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true, mesh: func(n int, text string) string {
 				if n > know {
 					return text
 				}
@@ -273,7 +273,7 @@ func TestPortForBalancersThatStaysClosed(t *testing.T) {
 // If the load balancer's address is a host's only address, a closed gate would cut the host off.
 func TestOnlyAddressOfAHostIsNotSilenced(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{apart: true, advert: fast, mesh: func(_ int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, apart: true, advert: fast, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    probe_listen 0.0.0.0:"+probePort+"\n    data_dir")
 	}})
 	own, other, client := f.node(2), f.node(3), f.hostNamed("client")

@@ -96,7 +96,7 @@ func TestPortsStayWithinTheirARPBudget(t *testing.T) {
 // The switch drops ARP from 0.0.0.0. Clients are served, so nothing is wrong.
 func TestDroppedProbesRaiseNoAlarm(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true})
 	f.run(f.Switch(), "nft", "table bridge inspect { chain c { type filter hook forward priority 0; arp saddr ip 0.0.0.0 drop; }; }")
 	f.startAll()
 	for _, m := range f.nodes {

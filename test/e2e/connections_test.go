@@ -19,7 +19,7 @@ func TestWaitingClientsAreReset(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const plainVIP, each = "10.7.0.110", 20
-			f := newFleet(t, fleetOptions{nodes: 4, apart: true, advert: "0.3", conf: func(n int, text string) string {
+			f := newFleet(t, fleetOptions{unfenced: true, nodes: 4, apart: true, advert: "0.3", conf: func(n int, text string) string {
 				instance := func(name string, vrid int, more, vips string) string {
 					return fmt.Sprintf("vrrp_instance %s {\n state BACKUP\n interface eth0\n virtual_router_id %d\n priority %d\n advert_int 0.3\n %s\n virtual_ipaddress {\n %s\n }\n}\n",
 						name, vrid, fleetPriority(n), more, vips)

@@ -81,7 +81,7 @@ func TestPeerLinkMasterThatNothingReachesIsReplaced(t *testing.T) {
 // The preferred backup is isolated when the master stops, so it lets the other one take over.
 func TestPeerLinkIsolatedBackupLetsTheOtherGoFirst(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true})
 	f.startAll()
 	hole, err := f.node(2).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {

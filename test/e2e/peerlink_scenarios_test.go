@@ -29,7 +29,7 @@ func (f *fleet) silenceVIP(m *member) (undo func()) {
 // it releases the address and the next node takes over.
 func TestPeerLinkUnheardHolderYieldsToAMajority(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true})
 	f.startAll()
 	undo := f.silenceVIP(f.node(1))
 	f.holds(fleetVIP, "n2")
@@ -44,7 +44,7 @@ func TestPeerLinkUnheardHolderYieldsToAMajority(t *testing.T) {
 // Members that are dead or in strict maintenance do not count in that majority.
 func TestPeerLinkAbsentMembersDoNotOutvoteTheOthers(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{nodes: 5, advert: fast, apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, nodes: 5, advert: fast, apart: true})
 	f.startAll()
 	f.powerOff(f.node(4))
 	if code, out := f.cli(f.node(5), "maintenance", "on", "--strict"); code != 0 {
@@ -60,7 +60,7 @@ func TestPeerLinkAbsentMembersDoNotOutvoteTheOthers(t *testing.T) {
 // report that.
 func TestPeerLinkHolderUnheardByOneBackupStays(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true})
 	for _, m := range f.nodes[:2] {
 		m.mesh = edit(t, m.mesh, "bootstrap_expect 3", "bootstrap_expect 2")
 	}
@@ -83,7 +83,7 @@ func TestPeerLinkHolderUnheardByOneBackupStays(t *testing.T) {
 // on the LAN.
 func TestPeerLinkReplyIsTrustedWithoutALANProbe(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true, mesh: func(_ int, text string) string {
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    lan_probe off\n    data_dir")
 	}})
 	f.startAll()
@@ -106,7 +106,7 @@ func TestPeerLinkReplyIsTrustedWithoutALANProbe(t *testing.T) {
 // A holder that receives nothing on its LAN, but whose adverts arrive, keeps the address.
 func TestPeerLinkIsolatedHolderStays(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true})
 	f.startAll()
 	from := lab.Now()
 	undo := f.dropInput(f.node(1), "eth0")

@@ -17,7 +17,7 @@ const fast = "0.3"
 // address moves, the holder goes to FAULT, and takes it back later.
 func TestPeerLinkUnheardServicePortBlackholed(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, advert: fast, apart: true})
 	f.startAll()
 	from := lab.Now()
 	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")

@@ -112,7 +112,7 @@ func TestPushIsRolledBack(t *testing.T) {
 // any other node.
 func TestPushIsRolledBackByTheNodeAlone(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, apart: true})
 	f.startAll()
 	f.pushed(f.node(1), pushText(""), "--now")
 	// The push continues after the command is interrupted.

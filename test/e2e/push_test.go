@@ -82,7 +82,7 @@ const second = "10.7.0.101"
 // mesh, and one command rolls it back.
 func TestPushReachesAllNodesAndOutlivesTheMesh(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{apart: true})
+	f := newFleet(t, fleetOptions{unfenced: true, apart: true})
 	f.startAll()
 	p := f.prober()
 	t.Log(f.pushed(f.node(2), pushText(""), "--watch", "1s"))

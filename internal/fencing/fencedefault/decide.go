@@ -16,6 +16,7 @@ const (
 	NotReady Kind = iota + 1
 	SeveralHolders
 	PortClosed
+	SilentLAN
 	Unreachable
 	StatedPair
 	TooManyAddresses
@@ -26,7 +27,7 @@ const (
 	AddressTwice
 	Minority
 	SeparatePath
-	VirtualGateway
+	Gateway
 )
 
 // MayPass reports whether an obstacle of this kind can be a passing state of a healthy cluster.
@@ -60,13 +61,48 @@ func Decide(members []Member) Decision {
 	if isKnown && !hasInstance(members, mayBeFenced) {
 		return Decision{}
 	}
-	if found := slices.Concat(lasting(members, isUnnamed), passing(members)); len(found) > 0 {
+	if found := slices.Concat(lasting(members, isUnnamed), passing(members), ofSilentLANs(members)); len(found) > 0 {
 		return Decision{Obstacle: &found[0]}
 	}
 	return Decision{Fences: true}
 }
 
-// Added returns the first obstacle that a new configuration adds to a fenced cluster, or nil.
+// Standing returns the first obstacle of a cluster that is fenced already, or nil. It may miss one that
+// depends on an unreachable member.
+func Standing(members []Member) *Obstacle {
+	found := lasting(WithoutGaps(members), isUnnamed)
+	if !slices.ContainsFunc(members, isUnreachable) {
+		found = append(found, ofSilentLANs(members)...)
+	}
+	for _, o := range found {
+		if o.Kind != StatedPair { // that only doubts whether the fence should begin
+			return &o
+		}
+	}
+	return nil
+}
+
+// WithoutGaps returns the members as if each unreachable one had direct paths, and were like the router with
+// the most instances.
+func WithoutGaps(members []Member) []Member {
+	var most []Instance
+	for _, m := range members {
+		if len(m.Instances) > len(most) {
+			most = m.Instances
+		}
+	}
+	members = slices.Clone(members)
+	for n := range members {
+		m := &members[n]
+		if m.IsUnreachable && !m.IsWitness {
+			m.Instances = most
+		}
+		m.IsUnreachable = false
+	}
+	return members
+}
+
+// Added returns the first obstacle that a new configuration or member adds to a fenced cluster, or nil.
 func Added(before, after []Member) *Obstacle {
 	type identity struct {
 		kind    Kind
@@ -137,7 +173,7 @@ func lasting(members []Member, counts selection) []Obstacle {
 	if slices.ContainsFunc(members, isUnreachable) {
 		return found // its instances are unknown
 	}
-	return slices.Concat(found, ofInstances(members, counts), ofAddresses(members, counts), ofPaths(members, counts))
+	return slices.Concat(found, ofInstances(members, counts), ofAddresses(members, counts), ofFailures(members, counts))
 }
 
 func ofSize(members []Member) (found []Obstacle) {
@@ -248,26 +284,6 @@ func ofAddresses(members []Member, counts selection) (found []Obstacle) {
 			add(MixedPolicies, "Use the same line on all nodes, or none", "%s has `fencing_policy availability` for %s, and other nodes do not", u.declining, u.instance)
 		case 2*routers <= hosts: // the votes of unrelated hosts would decide whether it is served
 			add(Minority, "Add it to more nodes, split the cluster, or "+exempt, "%s (%s) is on only %d of the cluster's %d routers", a, u.instance, routers, hosts)
-		}
-	}
-	return found
-}
-
-// ofPaths finds the single failures that would cut a node off from the voters while clients still reach it.
-func ofPaths(members []Member, counts selection) (found []Obstacle) {
-	uses := usesOf(members, counts)
-	isPhysical := func(hop netip.Addr) bool { return uses[hop].instance == "" }
-	for _, m := range members {
-		isOnPath := func(i Instance) bool { return slices.Contains(i.Interfaces, m.OnlyPath) }
-		if m.OnlyPath != "" && slices.ContainsFunc(m.Instances, counts) && !slices.ContainsFunc(m.Instances, isOnPath) {
-			reason := fmt.Sprintf("the votes of %s depend on %s alone, which has no vrrp_instance", m.Name, m.OnlyPath)
-			found = append(found, Obstacle{SeparatePath, m.Name, reason, "Add a second address to `bind` in each mesh.conf and reload"})
-		}
-		for _, peer := range slices.Sorted(maps.Keys(m.Gateways)) {
-			if hops := m.Gateways[peer]; len(hops) > 0 && !slices.ContainsFunc(hops, isPhysical) {
-				reason := fmt.Sprintf("%s reaches %s only through the virtual address %s", m.Name, peer, hops[0])
-				found = append(found, Obstacle{VirtualGateway, hops[0].String(), reason, "Add routes between the nodes that avoid that address, or " + exempt})
-			}
 		}
 	}
 	return found

@@ -22,13 +22,21 @@ func instance(name string, addresses ...netip.Addr) Instance {
 func trio() []Member {
 	var all []Member
 	for _, name := range []string{"lb1", "lb2", "lb3"} {
-		all = append(all, Member{Name: name, Voters: 3, Port: 7947, OnlyPath: "eth0", Instances: []Instance{instance("VI_web", vip)}})
+		all = append(all, Member{Name: name, Voters: 3, Port: 7947, OnlyPath: "eth0", Ports: map[string]string{"eth0": "eth0", "eth1": "eth1", "v5": "eth0"}, Instances: []Instance{instance("VI_web", vip)}})
 	}
 	all[0].Instances[0].Holds = true
 	return all
 }
 
 func witness(m *Member) { m.IsWitness, m.Instances = true, nil }
+
+// secondLAN adds an instance on another LAN, on which all routers hear each other.
+func secondLAN(all []Member) {
+	for n := range all {
+		all[n].Instances = append(all[n].Instances, Instance{Name: "VI_2", Interfaces: []string{"eth1"}, Addresses: []netip.Addr{other}, HasLAN: true})
+		all[n].OnLAN = []string{"lb1", "lb2", "lb3"}
+	}
+}
 
 func name(all []Member, policy Policy) {
 	for _, m := range all {
@@ -76,7 +84,24 @@ var obstacles = map[string]struct {
 	"its own switch": {func(m []Member) { m[1].OnlyPath = "eth1" }, SeparatePath, "the votes of lb2 depend on eth1 alone", true},
 	"a witness behind the address": {
 		func(m []Member) { witness(&m[2]); m[2].Gateways = map[string][]netip.Addr{"lb1": {vip}} },
-		VirtualGateway, "lb3 reaches lb1 only through the virtual address 10.0.0.100", true,
+		Gateway, "lb1 and lb3 reach each other only through the virtual address 10.0.0.100", true,
+	},
+	"a witness behind the peer": {
+		func(m []Member) {
+			witness(&m[2])
+			m[0].Own, m[1].Gateways = map[netip.Addr]string{gateway: "eth0"}, map[string][]netip.Addr{"lb3": {gateway}}
+		},
+		Gateway, "lb2 and lb3 reach each other only through 10.0.0.1 on lb1", true,
+	},
+	"private adverts": {func(m []Member) { m[0].Instances[0].Devs = []string{"eth1"} }, SeparatePath, "VI_web has clients on eth1", true},
+	"addresses on two LANs": {
+		func(m []Member) { m[0].Instances[0].Devs = []string{"eth0", "eth1"} }, SeparatePath, "VI_web has clients on eth1", true,
+	},
+	"a silent second bind":                     {func(m []Member) { m[0].OnlyPath, m[0].OnlyWorking = "", "eth1" }, SilentLAN, "on both networks of `bind`", true},
+	"a silent LAN":                             {func(m []Member) { secondLAN(m); m[2].OnLAN = nil }, SilentLAN, "Open UDP port 7947", true},
+	"a second LAN beside the previous release": {func(m []Member) { secondLAN(m); m[2].IsOld = true }, SeparatePath, "Upgrading lb3", true},
+	"a second LAN with link-local adverts": {
+		func(m []Member) { secondLAN(m); m[0].OnLAN, m[0].Instances[1].HasLAN = nil, false }, SeparatePath, "VI_2 has clients on eth1", true,
 	},
 }
 
@@ -108,7 +133,14 @@ func TestClustersThatFence(t *testing.T) {
 		"a raised size":            func(m []Member) { m[0].Size, m[2].Size = 2, 3 },
 		"two paths":                func(m []Member) { m[0].OnlyPath = "" },
 		"a path beside the address": func(m []Member) {
-			m[0].Instances[0].Interfaces = []string{"eth1", "eth0"}
+			m[0].Instances[0].Interfaces, m[0].Instances[0].Devs = []string{"eth1", "eth0"}, []string{"eth0"}
+		},
+		"a second LAN":                   secondLAN,
+		"a second LAN and a witness":     func(m []Member) { secondLAN(m); witness(&m[2]); m[2].OnLAN = nil },
+		"an address on lo or a new VMAC": func(m []Member) { m[0].Instances[0].Devs = []string{"lo"} },
+		"a VLAN on the cluster's port":   func(m []Member) { m[0].Instances[0].Devs = []string{"v5"} },
+		"a subnet for the interface": func(m []Member) {
+			m[0].Instances[0].Interfaces, m[0].Own = []string{"10.0.0.0/24"}, map[netip.Addr]string{gateway: "eth0"}
 		},
 		"a routed node":            func(m []Member) { m[0].Gateways = map[string][]netip.Addr{"lb3": {gateway}} },
 		"one path of two is a VIP": func(m []Member) { m[0].Gateways = map[string][]netip.Addr{"lb3": {vip, gateway}} },
@@ -162,6 +194,45 @@ func TestPushAddsAnObstacle(t *testing.T) {
 				t.Errorf("deleting the line quorum counts: %v", o)
 			}
 		})
+	}
+}
+
+func TestObstaclesUnderTheFence(t *testing.T) {
+	if o := Standing(trio()); o != nil {
+		t.Errorf("got %v", o)
+	}
+	for title, c := range obstacles {
+		all := trio()
+		c.change(all)
+		isReported := c.kind == SilentLAN || (!c.kind.MayPass() && c.kind != StatedPair)
+		if o := Standing(all); (o != nil) != isReported || (o != nil && o.Kind != c.kind) {
+			t.Errorf("%s: got %v", title, o)
+		}
+	}
+}
+
+func TestUnreachableMemberHidesNoObstacleOfAnother(t *testing.T) {
+	all := trio()
+	secondLAN(all)
+	all[2] = Member{Name: "lb3", IsUnreachable: true}
+	if o := Standing(all); o != nil {
+		t.Errorf("the absence is an obstacle: %v", o)
+	}
+	all = append(all, Member{Name: "lb4", Instances: []Instance{instance("VI_b", gateway)}})
+	if o := Standing(all); o == nil || o.Kind != Minority {
+		t.Errorf("got %v", o)
+	}
+}
+
+// No ping can have crossed a LAN before it has an instance.
+func TestPushMayAddALAN(t *testing.T) {
+	after := trio()
+	secondLAN(after)
+	for n := range after {
+		after[n].OnLAN = nil
+	}
+	if o := Added(trio(), after); o != nil {
+		t.Errorf("got %v", o)
 	}
 }
 

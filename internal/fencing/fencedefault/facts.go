@@ -4,12 +4,18 @@
 // DESIGN.md has the rule and its reasons.
 package fencedefault
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"github.com/keepmesh/keepmesh/internal/fencing/majority"
+)
 
 // Member describes one node of the cluster. Members send it to each other.
 type Member struct {
 	Name      string `json:"name"`
 	IsWitness bool   `json:"witness,omitempty"`
+	// IsObserver means that it has no vote, and IsOld that it sends only short leases on LANs (before capability 17).
+	IsObserver, IsOld bool `json:"-"`
 	// Size is its bootstrap_expect, or 0.
 	Size int `json:"size,omitempty"`
 	// IsUnreachable means that the node has not replied. The remaining fields are then empty.
@@ -20,11 +26,21 @@ type Member struct {
 	Voters     int      `json:"voters,omitempty"`
 	Unanswered []string `json:"unanswered,omitempty"`
 	Port       int      `json:"port,omitempty"`
-	// OnlyPath is the interface of its bind address. It is empty if bind has two addresses.
-	OnlyPath string `json:"only_path,omitempty"`
-	// Gateways has the first hop of each path, for the members to which no path is direct.
-	Gateways  map[string][]netip.Addr `json:"gateways,omitempty"`
-	Instances []Instance              `json:"instances,omitempty"`
+	majority.Paths
+	// OnlyWorking is the interface of one of two bind addresses, if no member is heard at the other.
+	OnlyWorking string `json:"only_working,omitempty"`
+	// Own has the interface of each of its addresses, other than those of its instances.
+	Own map[netip.Addr]string `json:"own,omitempty"`
+	// Ports has the physical port of each interface, except those that lead nowhere, such as lo.
+	Ports     map[string]string `json:"ports,omitempty"`
+	Instances []Instance        `json:"instances,omitempty"`
+}
+
+// Guest is a host that asks to join.
+type Guest struct {
+	// Member has the instances of its own file. The keys of its Gateways are the members' addresses and ports.
+	Member
+	Addr netip.AddrPort `json:"addr"` // its cluster address
 }
 
 // Policy is the fencing policy that keepalived.conf gives an instance, directly or through its sync group.
@@ -41,11 +57,14 @@ const (
 type Instance struct {
 	Name   string `json:"name"`
 	Policy Policy `json:"policy,omitempty"`
-	// Interfaces are those of its adverts and of its addresses.
-	Interfaces []string     `json:"interfaces,omitempty"`
-	Addresses  []netip.Addr `json:"addresses,omitempty"`
-	IsOwner    bool         `json:"owner,omitempty"` // it has priority 255
-	Holds      bool         `json:"holds,omitempty"`
+	// Interfaces has that of its adverts, followed by the others of Devs, which are those of its addresses.
+	Interfaces []string `json:"interfaces,omitempty"`
+	Devs       []string `json:"devs,omitempty"`
+	// HasLAN means that leases can travel on the LAN of its adverts.
+	HasLAN    bool         `json:"lan,omitempty"`
+	Addresses []netip.Addr `json:"addresses,omitempty"`
+	IsOwner   bool         `json:"owner,omitempty"` // it has priority 255
+	Holds     bool         `json:"holds,omitempty"`
 	// Outsider is the address of one of its routers that is no member.
 	Outsider string `json:"outsider,omitempty"`
 	// StopScript is a tracked script that stops the daemon, and with it the node's vote.

@@ -6,11 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/internal/service/host"
-	"github.com/keepmesh/keepmesh/internal/util/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 )
@@ -28,7 +24,7 @@ type gateways struct {
 
 // toPeers returns the gateway of each path to the nodes that this one exchanges leases with. Nodes
 // with a direct path are left out.
-func (g *gateways) toPeers(view *mesh.View, self string, voters []ipc.VoterState) map[string][]netip.Addr {
+func (g *gateways) toPeers(view *mesh.View, snap *ipc.Snapshot, self string, voters []ipc.VoterState) map[string][]netip.Addr {
 	if len(voters) == 0 {
 		return nil
 	}
@@ -40,26 +36,9 @@ func (g *gateways) toPeers(view *mesh.View, self string, voters []ipc.VoterState
 	votes := func(name string) bool {
 		return slices.ContainsFunc(voters, func(v ipc.VoterState) bool { return v.Node == name })
 	}
-	g.byNode, g.read = map[string][]netip.Addr{}, time.Now()
-	for n := range xslices.Refs(view.Nodes) {
-		if n.UUID == view.Self || !votes(self) && !votes(n.Name) {
-			continue
-		}
-		if hops := xslices.Map(host.PeerLinkAddrs(n), gatewayTo); !slices.Contains(hops, netip.Addr{}) {
-			g.byNode[n.Name] = hops
-		}
-	}
+	g.byNode = firstHops(view, snap, func(n *mesh.Node) bool { return votes(self) || votes(n.Name) })
+	g.read = time.Now()
 	return g.byNode
-}
-
-// gatewayTo returns the zero address if the destination is on a local network or has no route.
-func gatewayTo(to netip.AddrPort) netip.Addr {
-	routes, err := netlink.RouteGet(to.Addr().AsSlice())
-	if err != nil || len(routes) == 0 {
-		return netip.Addr{}
-	}
-	gateway, _ := netip.AddrFromSlice(routes[0].Gw)
-	return gateway.Unmap()
 }
 
 // defaultGateways returns the default gateways on an interface, or none if they cannot be read.

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/api"
 	"github.com/keepmesh/keepmesh/internal/cluster"
 	"github.com/keepmesh/keepmesh/internal/director"
+	"github.com/keepmesh/keepmesh/internal/fencing/fencedefault"
 	"github.com/keepmesh/keepmesh/internal/restart"
 	"github.com/keepmesh/keepmesh/internal/service/host"
 	"github.com/keepmesh/keepmesh/internal/util/xslices"
@@ -39,7 +40,11 @@ func newManager(p *process, server *api.Server, sessions *sessionFactory) *clust
 			ViewChanged:    p.membersChanged,
 			PolicyDeclared: func() bool { return p.session.Load().pusher.Declared() },
 			OwnPolicy:      func() string { return p.active.Load().OwnPolicy },
-			Reset:          p.nodeReset,
+			OwnFile:        func() string { return p.active.Load().OwnFile },
+			ObstacleOfJoin: func(ctx context.Context, guest *fencedefault.Guest, replaced string) *fencedefault.Obstacle {
+				return p.session.Load().pusher.ObstacleOfJoin(ctx, guest, replaced)
+			},
+			Reset: p.nodeReset,
 		},
 	})
 }

@@ -92,7 +92,7 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		n.KeyIDs = m.KeyIDs()
 		servers := m.Raft().Status().Servers
 		n.Voters = namedVoters(servers, &view, snap.VoterStates)
-		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
+		n.Gateways = m.gateways.toPeers(&view, snap, n.Name, n.Voters)
 		view.Seeds = withoutSilentMembers(view.Seeds, servers)
 		isComplete := len(servers) == 1 && (m.Config().BootstrapExpect == 1 || m.IsSoleSurvivor())
 		n.Alarms = append(n.Alarms, cluster.StatusSeedAlarms(view, len(servers) > 0, isComplete, time.Now())...)

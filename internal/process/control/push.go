@@ -95,10 +95,11 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 			return slices.Concat(translate.SpeedAdvice(c, mesh), translate.ConnectionsAdvice(c, mesh), translate.KeepConnectionsAdvice(c, mesh),
 				translate.SourceAdvice(c), translate.LeaseAdvice(c, mesh), translate.PoolAdvice(c, mesh), s.p.speedWarnings(m, c, mesh))
 		},
-		Leased:     func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
-		PingVoters: func(ctx context.Context, out *fencedefault.Member) { s.p.pingVoters(ctx, m, out) },
-		Paths:      func() (string, map[string][]netip.Addr) { return leasePaths(m) },
-		NotVoting:  m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,
+		Leased: func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
+		LeasePaths: func(ctx context.Context, instances []fencedefault.Instance, pings bool) fencedefault.Member {
+			return s.p.leasePaths(ctx, m, instances, pings)
+		},
+		NotVoting: m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,
 		Risks: s.lvs.Risks, Failing: s.lvs.FailingChecks(), WithScripts: s.trackers.WithScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
 		Unconfirmed: func(on bool) {

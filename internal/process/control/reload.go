@@ -109,6 +109,9 @@ func (p *process) serveReload(w http.ResponseWriter, r *http.Request, warnings f
 	if m.Err == "" {
 		out.Warnings = warnings()
 	}
+	if member := p.mesh(); member != nil && member.pusher.PolicyWarning() != "" {
+		out.Warnings = append(out.Warnings, member.pusher.PolicyWarning())
+	}
 	host.Reply(w, out)
 }
 

@@ -73,6 +73,9 @@ func (p *process) snapshot(seq uint64) {
 				}
 				s.Paths = append(s.Paths, path)
 			}
+			for _, x := range p.speaker.LANs() {
+				s.LANs = append(s.LANs, ipc.LANPath{Node: x.Name, Port: x.Port, HeardMS: now.Sub(x.At).Milliseconds()})
+			}
 			s.Groups, s.BFD = p.groupStatus(now, wall), p.bfd.statuses()
 			s.Links = p.linkStatuses()
 			s.Untracked = untracked
