@@ -35,6 +35,7 @@ part_soak-labs() {
 	soak_tests "$SOAK" "$e2e" "TestPoolWithNopreempt TestPoolInTrouble TestSurvivorsOfAPoolAreNotAlone TestReportedHolderMatchesARP TestAdvisedCommandsHelp"
 	soak_tests "$SOAK" "$e2e" TestOverlappingOperations
 	soak_tests "$SOAK" "$e2e" TestDefaultFenceSearch
+	soak_tests "$SOAK" "$e2e" TestOneFaultSearch -parallel 4
 	soak_tests "$SOAK" "$e2e" TestVerdictMatchesWhatClientsSee -parallel 4
 	soak_tests 1 "$e2e" TestMachinesAreReplaced
 	soak_tests "$SOAK" "$e2e" "TestHealthyClusterFiresNoAlert TestLoadMovesNothing"
