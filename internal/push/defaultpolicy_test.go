@@ -183,6 +183,21 @@ func TestJoinThatAddsAnObstacle(t *testing.T) {
 	})
 }
 
+func TestDecliningTheFenceWithoutAMajorityWarns(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		lb1 := w.fenceByDefault()
+		w.names(config.PolicyAvailability, lb1)
+		if got := lb1.push.PolicyWarning(); got != "" {
+			t.Errorf("with a majority, the warning is %q", got)
+		}
+		w.nodes[1].power(false)
+		w.nodes[2].power(false)
+		if got := lb1.push.PolicyWarning(); !strings.Contains(got, "keepmesh cluster standalone") {
+			t.Errorf("without a majority, the warning is %q", got)
+		}
+	})
+}
+
 func TestPairDoesNotFenceByDefault(t *testing.T) {
 	play(t, 2, func(_ *testing.T, w *world) {
 		w.names("", w.nodes...)
