@@ -65,7 +65,7 @@ func (q *Quorum) watchBind(now vrrp.Instant, p *peer, a *lease.Answer) {
 	}
 }
 
-const cutOffText = "it is cut off from the voters on the network of its clients, where they still reach each other"
+const cutOffText = "this node is cut off from its clients' network, where the other voters still reach each other"
 
 // isCutOffFromClients reports whether a group has clients on the network of a bind address, from which this node
 // alone has been cut off for as long as the group's lease lasts.
